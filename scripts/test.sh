@@ -9,7 +9,7 @@
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
 
-long_stages=(searches old-data known-bugs worlds nemesis mishaps upgrades effects archive shop tables-damage cinema static chart)
+long_stages=(searches old-data known-bugs worlds nemesis mishaps upgrades effects archive shop tables-damage data cinema static chart)
 
 usage() {
   sed -n '4,6s/^#   //p' "$0"
@@ -272,6 +272,7 @@ short_scenarios() {
   meanwhile scenarios_of_operators
   stage mishaps scenario mishaps 0
   stage effects scenario effects 600
+  stage data scenario data 12
   stage containers containers
   wait_for scenarios_of_operators
   # These judge by the clock, and make little load.
@@ -304,6 +305,7 @@ long_form() { # STAGE
     archive) scenario archive 2 --seconds 3 ;;
     shop) scenario_of_the_shop shop 120 && invoices 16 && scenario_of_the_shop shop 0 --upgrades 1 --moments 5 --from 9c647e73 ;;
     tables-damage) scenario tables_damage 10 ;;
+    data) scenario data 200 ;;
     cinema) scenario cinema --seconds 5 --late-ms 1000 ;;
     static) static_file && BIN=$target/release scripts/scenarios/smoke.sh && bin=$target/release containers ;;
     chart) static_file && bin=$target/release scenario_of_the_shop chart ;;

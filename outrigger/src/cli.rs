@@ -19,6 +19,7 @@ use crate::cluster;
 use crate::commands::{
     self, ClusterArgs, CommandError, Logs, Selection, Target, eprint_line, usage,
 };
+use crate::data::{self, ImportRows, Purge};
 use crate::dev::{self, Dev};
 use crate::import::{self, Import};
 use crate::level::{self, Level};
@@ -93,15 +94,26 @@ enum Verb {
     /// The file has the rows of one moment, and the list of migrations. It has no timers, effects and
     /// idempotency keys, so it is no backup.
     Export(Export),
+    /// Fill empty tables of a program from a SQLite file, a dump or CSV
+    ///
+    /// The migrations must have made the tables. Commands go on meanwhile, and all rows become visible at once,
+    /// or none. No trigger fires.
+    Import(ImportRows),
+    /// Remove what was deleted from every file of every node
+    ///
+    /// It rewrites the tables, and deletes the log, the old snapshots and the stored answers. It names what it
+    /// cannot reach, such as archives. Exit code 1: a node is not purged.
+    Purge(Purge),
     /// Answer get, list, query or sql as of a past moment, from an archive
     ///
     /// Example: outrigger as-of /backups/shop 10m get color. It restores that moment in a temporary
     /// directory, and needs no cluster. It runs the program that the archive contains.
     AsOf(AsOf),
-    /// Copy the keys with a prefix from a past moment of an archive into the running cluster
+    /// Copy rows of a table, or keys with a prefix, from a past moment into the running cluster
     ///
-    /// Example: outrigger bring-back /backups/shop 10m team-a/. It deletes nothing, and leaves out keys
-    /// that had a lease or a time to live.
+    /// Examples: outrigger bring-back /backups/shop 10m orders --where "customer = 'ann'", and for the key-value
+    /// store: outrigger bring-back /backups/store 10m team-a/. It deletes nothing, and replaces nothing without
+    /// --overwrite. It also brings back the rows that a cascade has deleted, but no keys that had a lease.
     BringBack(BringBack),
     /// Write a moment of an archive to a new directory, from which --load begins a cluster
     ///
@@ -222,6 +234,8 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
         Verb::Level(level) => level::run(&level),
         Verb::Save(save) => save::run(*save),
         Verb::Export(tables) => export::run(&tables),
+        Verb::Import(files) => data::import(&files),
+        Verb::Purge(purge) => data::purge(&purge),
         Verb::AsOf(question) => past::as_of(question),
         Verb::BringBack(keys) => past::bring_back(&keys),
         Verb::Unpack(moment) => past::unpack(&moment),

@@ -16,6 +16,7 @@
 //! | `commands` | `kill`, `stop`, `start`, `add`, `logs`, `ps` |
 //! | `save`, `maintenance`, `level` | `save`, `upgrade`, `level` |
 //! | `past`, `scratch` | `as-of`, `bring-back` and `unpack`; a node with a past state from an archive |
+//! | `data` | `import`, `purge`, and `bring-back` for tables |
 //! | `import` | makes a backup from the keys of an etcd |
 //! | `check` | finds programs whose copies differ |
 //! | `readiness` | checks whether a cluster is ready, and why not |
@@ -28,6 +29,7 @@ mod client;
 mod cluster;
 mod commands;
 mod control;
+mod data;
 mod dev;
 mod import;
 mod level;

@@ -24,6 +24,7 @@ use tokio::task::JoinSet;
 
 use crate::commands::{eprint_line, print_line, runtime, usage};
 use crate::control::pause;
+use crate::data::{self, RowChoice};
 use crate::save::SourceArgs;
 use crate::scratch::{self, Scratch};
 use crate::supervisor::Programs;
@@ -76,13 +77,18 @@ pub(crate) struct AsOf {
 /// Arguments of `outrigger bring-back`.
 #[derive(Args, Debug)]
 pub(crate) struct BringBack {
-    #[command(flatten)]
-    past: Past,
-    /// The keys that begin with this. '' is all keys
-    prefix: OsString,
-    /// Also replace values that are different now [default: only create missing keys]
+    /// Directory of `outrigger save --archive`. For tables, also a backup, and then leave out WHEN
+    archive: PathBuf,
+    /// The index of an entry, a time ago such as 10m, or a time such as 2026-05-04T14:30:00Z
+    when: String,
+    /// The table, or the keys that begin with this. '' is all keys
+    #[arg(value_name = "TABLE_OR_PREFIX")]
+    what: Option<OsString>,
+    /// Also replace rows or values that are different now [default: only create missing ones]
     #[arg(long)]
     overwrite: bool,
+    #[command(flatten)]
+    rows: RowChoice,
     #[command(flatten)]
     cluster: SourceArgs,
 }
@@ -239,23 +245,40 @@ impl Tally {
 }
 
 pub(crate) fn bring_back(
-    BringBack { past, prefix, overwrite, cluster }: &BringBack,
+    BringBack { archive, when, what, overwrite, rows, cluster }: &BringBack,
 ) -> Result<ExitCode> {
-    let (prefix, runtime) = (Bytes::copy_from_slice(prefix.as_bytes()), runtime()?);
-    let _entered = runtime.enter();
+    let Some(what) = what else {
+        ensure!(
+            archive.is_file(),
+            usage("after an archive, write the moment, and then the table or the prefix")
+        );
+        return data::bring_back((archive, None), when, rows, *overwrite, cluster);
+    };
+    let past = Past { archive: archive.clone(), when: when.parse().map_err(usage)? };
+    let (prefix, runtime) = (Bytes::copy_from_slice(what.as_bytes()), runtime()?);
+    let entered = runtime.enter();
     let present = cluster.find()?.client();
     let status = runtime.block_on(present.status())?;
-    if ![KV_TYPE, ""].contains(&&*status.machine_type) {
-        bail!(usage(
-            "this cluster runs a program. Read its past with `outrigger as-of`, and repair its tables with `outrigger sql --write`"
-        ));
-    }
-    let cluster = u128::from_str_radix(&status.cluster.unwrap_or_default(), 16).unwrap_or_default();
-    if !Archive::open(&past.archive)?.is_of(cluster) {
+    let id = u128::from_str_radix(&status.cluster.unwrap_or_default(), 16).unwrap_or_default();
+    if !Archive::open(&past.archive)?.is_of(id) {
         eprint_line(
             "warning: the archive is of another cluster, or of the one from which this was loaded",
         );
     }
+    if ![KV_TYPE, ""].contains(&&*status.machine_type) {
+        drop(entered);
+        return data::bring_back(
+            (archive, Some(past.when)),
+            &what.to_string_lossy(),
+            rows,
+            *overwrite,
+            cluster,
+        );
+    }
+    ensure!(
+        *rows == RowChoice::default(),
+        usage("of the flags, only --overwrite is for the key-value store")
+    );
     // A wrong token must fail before the restore.
     runtime.block_on(present.list(Range {
         prefix: prefix.clone(),
@@ -265,11 +288,7 @@ pub(crate) fn bring_back(
     }))?;
     let scratch = Scratch::start(&past.archive, Some(past.when), Programs::default(), None)?;
     print_line(&format!("Copying from {}.", scratch.moment))?;
-    if scratch.is_after_end && *overwrite {
-        bail!(
-            "the archive may have stopped long before that time. To overwrite with this state, name its entry"
-        );
-    }
+    ensure!(!(scratch.is_after_end && *overwrite), scratch::AFTER_END);
     let mut tally = Tally::default();
     let copied =
         runtime.block_on(copy(&scratch.client()?, &present, prefix, *overwrite, &mut tally));

@@ -41,6 +41,9 @@ const STALL_LIMIT: Duration = Duration::from_mins(1);
 /// A program that fails may be restarted, or its entry skipped, for this long.
 const FAILURE_LIMIT: Duration = Duration::from_secs(15);
 
+/// Why `bring-back --overwrite` refuses a time after the end of an archive.
+pub(crate) const AFTER_END: &str = "the archive may have stopped long before that time. To overwrite with this state, name its entry";
+
 /// Stands where tables need no program. It does not start, so they go on alone.
 pub(crate) const NO_PROGRAM: &str = "/dev/null";
 

@@ -42,6 +42,7 @@ mod command {
     mod clocks;
     mod copies;
     mod credentials;
+    mod data;
     mod determinism;
     mod dev;
     mod effects;

@@ -38,7 +38,7 @@ const LAYERS: [(&str, &str); 8] = [
     (
         "outrigger",
         "logs notify ports signals variables control commands client level readiness supervisor \
-         sweeper maintenance check scratch save import past provision node cluster=dev cli lib main",
+         sweeper maintenance check scratch save import data past provision node cluster=dev cli lib main",
     ),
 ];
 

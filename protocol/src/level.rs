@@ -13,6 +13,7 @@
 //! | 8 | for tables: pages with checksums, and the corrected rules of SQL, migrations and idempotency keys; the entries for the result of an operator's SQL and for certificates with the role `monitor`; in the key-value store: leases listed by their end |
 //! | 9 | for tables: a command runs once. The entry at which results begin, result entries, and format 9 of the session table |
 //! | 10 | for tables: full-text search, savepoints, further functions, and migrations as other tools write them |
+//! | 11 | for tables: the edits of operators, which are scripts of SQL, imports and purges |
 
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +21,7 @@ use serde::{Deserialize, Serialize};
 pub type Level = u16;
 
 /// Highest level that this build knows.
-pub const KNOWN: Level = 10;
+pub const KNOWN: Level = 11;
 
 /// Entries name their caller from this level on, and tokens can be revoked.
 pub const CALLERS: Level = 6;

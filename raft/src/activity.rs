@@ -46,6 +46,12 @@ struct Noted {
 }
 
 impl Activity {
+    /// Drops the commands and their answers, for a purge.
+    pub(crate) fn forget(&self) {
+        let Lists { applied, others, .. } = &mut *self.lock();
+        (*applied, *others) = (VecDeque::new(), VecDeque::new());
+    }
+
     pub(crate) fn note(
         &self,
         (at_ms, took): (u64, Duration),

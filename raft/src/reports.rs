@@ -3,8 +3,8 @@
 //! Unlike a [metric](crate::counters), a report can decide what the node does: whether a command
 //! waits, which copy answers a read, or whether the node has room for writes.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use protocol::client::decisions::What;
 use protocol::client::overview::StoreSize;
@@ -15,6 +15,7 @@ use crate::activity::Activity;
 use crate::counters::{Metrics, ResultNews};
 use crate::decisions::Decisions;
 use crate::intake::Intake;
+use crate::wal::Errands;
 
 /// What this node has last seen of its disk and its quota.
 #[derive(Clone, Debug, Default)]
@@ -54,6 +55,10 @@ pub(crate) struct Reports {
     pub(crate) wants_store_size: Notify,
     /// The size of a program's tables. It is known only with a quota.
     pub(crate) tables_bytes: watch::Sender<Option<u64>>,
+    /// The way to the thread of the log, for a purge.
+    pub(crate) log: OnceLock<Errands>,
+    /// After the first half of a purge: the last entry in the files of the log that must go.
+    pub(crate) purged_state: AtomicU64,
 }
 
 impl Reports {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use protocol::client::log::Line;
 use protocol::client::overview::size_text;
 use protocol::client::{CommittedEntry, EntryKind};
+use protocol::internal::edits::Edit;
 use protocol::machine::agenda::Event;
 
 use crate::command::{Command, Kind, ResultPart, Tagged};
@@ -93,6 +94,7 @@ pub(crate) fn words(entry: &Entry) -> Option<String> {
                 format!("version {version} of the program begins at entry {from}")
             }
         },
+        Kind::Event if let Some(edit) = Edit::decode(&command.body) => edit.words(),
         Kind::Event => match serde_json::from_slice(&command.body).ok()? {
             Event { effect: Some(id), error: Some(error), .. } => {
                 format!("the effect {id} is given up: {error}")

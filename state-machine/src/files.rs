@@ -6,6 +6,9 @@ use std::path::Path;
 
 use crate::crash_point::crash_point;
 
+/// The directory of a state machine in which its damaged files are set aside.
+pub(crate) const DAMAGED: &str = "damaged";
+
 /// Replaces a file atomically and durably. After an error, the old file is unchanged. Exception: if
 /// only the last sync failed, the new file is in place, but may not survive a power failure.
 pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {

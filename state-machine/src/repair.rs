@@ -12,11 +12,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::attachment::{ATTACHMENT_FILE, AttachmentFile, AttachmentStore};
-use crate::files::sync_directory;
+use crate::files::{DAMAGED, sync_directory};
 use crate::machine::{Machine, MachineError};
 use crate::versions;
 
-const DAMAGED: &str = "damaged";
 /// Name of that directory until all files are in it.
 const UNFINISHED: &str = "damaged.new";
 const STAYING: [&str; 7] = [

@@ -29,4 +29,13 @@ pub trait RunsOnce {
 
     /// Offers the previous version if this one runs, because its migrations have failed on the leader.
     fn go_back(&mut self, version: Version, reason: &str);
+
+    /// Writes the tables to a new file, and deletes the files that were set aside. The inner error has left the tables as they were.
+    ///
+    /// # Errors
+    /// The state machine is broken.
+    fn purge(&mut self) -> Result<std::io::Result<()>, MachineError>;
+
+    /// Whether the tables were purged since they were last opened or restored.
+    fn is_purged(&self) -> bool;
 }

@@ -88,14 +88,10 @@ pub(crate) enum Verb {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         text: Vec<OsString>,
     },
-    /// Read or repair the tables of a program, with one statement of SQL
-    Sql {
-        /// For example: 'SELECT * FROM orders LIMIT 5'. Also .tables, .schema and '.schema orders'
-        statement: String,
-        /// Let it change rows, on all nodes, without the program's rules. Needs the role admin
-        #[arg(long)]
-        write: bool,
-    },
+    /// Read or repair the tables of a program, with SQL
+    ///
+    /// All statements of one call are one transaction: they read one moment, and write all or nothing.
+    Sql(super::sql::Sql),
     /// Print the committed entries of the log
     ///
     /// Prints one entry per line: index, term, time, session, caller and command. The state machine may

@@ -24,6 +24,7 @@ mod quoting;
 mod read;
 pub(crate) mod results;
 mod rotation;
+mod rows;
 mod run;
 mod sql;
 mod status;

@@ -172,8 +172,7 @@ async fn ask(client: &Client, common: &Common, verb: Verb) -> Result<Report, Cli
         Verb::Snapshot { node } => operations::snapshot(client, node, common).await,
         Verb::Compare => program::compare(client, common).await,
         Verb::Recompute { unchecked } => program::recompute(client, unchecked, common).await,
-        Verb::Sql { statement, write: false } => super::sql::read(client, &statement).await,
-        Verb::Sql { statement, write: true } => super::sql::write(client, statement).await,
+        Verb::Sql(sql) => Box::pin(sql.run(client, common.output)).await,
         Verb::Timers { action } => super::timers::run(client, action).await,
         Verb::Effects { action } => super::effects::run(client, action).await,
         Verb::Quarantine { index } => {

@@ -1,16 +1,42 @@
 //! The command `sql`: reads and repairs the tables of a program.
 
+use std::io::{self, IsTerminal, Write};
+
+use clap::Args;
+use protocol::client::archive::Base64;
 use protocol::client::operator::Request;
+use protocol::internal::edits::{Edit, Edited};
+use protocol::internal::{LAST_PAGE, MORE_PAGES};
 use protocol::machine::tables::{self, Invocation, SQL_QUERY};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::error::CliError;
-use super::output::{Report, table};
-use super::quoting;
-use crate::{Client, Error, Refusal};
+use super::input::read_input;
+use super::output::{Format, Report};
+use super::rows::{Printer, RowFormat, Style};
+use crate::{Client, Error, MAX_COMMAND_BYTES, Refusal};
 
 const NO_TABLES: &str = "only a program with tables can be read with SQL";
+
+/// Arguments of `sql`.
+#[derive(Args, Debug)]
+pub(crate) struct Sql {
+    /// For example: 'SELECT * FROM orders LIMIT 5'. Also .tables, .schema and '.schema orders' [default: standard input]
+    statement: Option<String>,
+    /// How to print the rows
+    #[arg(long, value_name = "FORMAT", default_value = "table")]
+    format: RowFormat,
+    /// Let it change rows, on all nodes, without the program's rules. Needs the role admin. A terminal asks first
+    #[arg(long)]
+    write: bool,
+    /// With --write: say how many rows would change, and change nothing
+    #[arg(long, requires = "write")]
+    dry_run: bool,
+    /// With --write: do not ask
+    #[arg(long, short, requires = "write")]
+    yes: bool,
+}
 
 #[derive(Deserialize)]
 #[allow(clippy::struct_field_names, reason = "the node names them")]
@@ -18,6 +44,17 @@ struct Rows {
     columns: Vec<String>,
     rows: Vec<Vec<Value>>,
     changes: u64,
+    /// After a dry run: those that it can change.
+    #[serde(default)]
+    tables: Vec<String>,
+}
+
+/// A line of the text that a node streams.
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Note {
+    Columns(Vec<String>),
+    Error(String),
 }
 
 /// Returns the statement for `.tables` or `.schema`, as in the shell of SQLite. Each can have a pattern for LIKE.
@@ -39,41 +76,173 @@ fn of_shell(command: &str) -> Result<String, CliError> {
     ))
 }
 
-pub(super) async fn read(client: &Client, statement: &str) -> Result<Report, CliError> {
-    let command = Some(statement.trim().trim_end_matches(';')).filter(|it| it.starts_with('.'));
-    let of_shell = command.map(of_shell).transpose()?;
-    let statement = of_shell.as_deref().unwrap_or(statement);
-    let args = serde_json::value::to_raw_value(&json!({ "sql": statement }));
-    let query = Invocation::encode(SQL_QUERY, &args.expect("strings can be encoded"), None);
-    let answer = client.query(query).await.map_err(in_words)?;
-    let Ok(rows) = serde_json::from_slice::<Rows>(&answer.result) else {
-        return Err(Refusal::Machine(NO_TABLES.into()).into());
-    };
-    let text = if of_shell.is_some() { rows.lines() } else { rows.table() };
-    Ok(Report::new(text, json!({ "columns": rows.columns, "rows": rows.rows })))
+fn refused(reason: impl Into<String>) -> CliError {
+    Refusal::Machine(reason.into().into()).into()
 }
 
-pub(super) async fn write(client: &Client, statement: String) -> Result<Report, CliError> {
-    let (leader, request) = (super::timers::leader(client).await?, Request::WriteSql { statement });
-    let it: Rows = leader.call(&request, client.options().timeout).await?;
-    let returned = if it.rows.is_empty() { String::new() } else { it.table() + "\n" };
-    let text = format!("{returned}Success! Changed rows: {}", it.changes);
-    Ok(Report::new(text, json!({ "columns": it.columns, "rows": it.rows, "changes": it.changes })))
+impl Sql {
+    pub(super) async fn run(self, client: &Client, output: Format) -> Result<Report, CliError> {
+        let script = match self.statement.clone().filter(|it| it != "-") {
+            Some(script) => script,
+            None if self.statement.is_none() && io::stdin().is_terminal() => {
+                return Err(CliError::usage(
+                    "write a statement, or send statements to standard input\n",
+                ));
+            }
+            None => String::from_utf8(read_input(MAX_COMMAND_BYTES)?.into())
+                .map_err(|_invalid| CliError::usage("standard input is not UTF-8\n"))?,
+        };
+        let command = Some(script.trim_start_matches('\u{feff}').trim().trim_end_matches(';'))
+            .filter(|it| it.starts_with('.'));
+        let style = match (self.format, output) {
+            (RowFormat::Table, Format::Json) => Style::Json,
+            (RowFormat::Table, Format::Human) if command.is_some() => Style::Lines,
+            (format, _) => Style::Rows(format),
+        };
+        if let Some(command) = command {
+            read(client, &of_shell(command)?, style).await
+        } else if self.write {
+            self.write(client, script, style).await
+        } else {
+            read(client, &script, style).await
+        }
+    }
+
+    async fn write(
+        &self,
+        client: &Client,
+        statement: String,
+        style: Style,
+    ) -> Result<Report, CliError> {
+        let (leader, limit) = (super::timers::leader(client).await?, client.options().timeout);
+        let try_out = async || {
+            let edit = Base64::of(&Edit::Sql { script: statement.clone(), is_dry: true }.encode());
+            leader.call::<Edited>(&Request::Edit { edit }, limit).await
+        };
+        let rows_of = |edited| match edited {
+            Edited::Done { result, .. } => {
+                serde_json::from_value::<Rows>(result).map_err(|_other| refused(NO_TABLES))
+            }
+            Edited::Refused(why) | Edited::Undecided(why) => Err(refused(why)),
+        };
+        if self.dry_run {
+            let rows = rows_of(try_out().await?)?;
+            return rows.report(&format!("Nothing was changed. {}", rows.forecast()), style);
+        } else if !self.yes && io::stdin().is_terminal() && io::stderr().is_terminal() {
+            // A cluster below level 11 has no dry run.
+            let forecast =
+                try_out().await.ok().map(rows_of).transpose()?.map(|it| it.forecast() + ". ");
+            let mut answer = String::new();
+            let asked = write!(io::stderr(), "{}Write? [y/N] ", forecast.unwrap_or_default());
+            asked.and_then(|()| io::stdin().read_line(&mut answer)).map_err(CliError::Start)?;
+            if !["y", "yes"].contains(&&*answer.trim().to_lowercase()) {
+                return Err(refused("nothing was changed"));
+            }
+        }
+        let rows: Rows = super::timers::leader(client)
+            .await?
+            .call(&Request::WriteSql { statement }, limit)
+            .await?;
+        rows.report(&format!("Success! Changed rows: {}", rows.changes), style)
+    }
 }
 
 impl Rows {
-    /// Returns the only column with its line breaks, but without other control characters.
-    fn lines(&self) -> String {
-        let texts =
-            self.rows.iter().flatten().filter_map(Value::as_str).collect::<Vec<_>>().join("\n");
-        texts.replace(|it: char| it.is_control() && !it.is_ascii_whitespace(), "\u{fffd}")
+    fn forecast(&self) -> String {
+        let tables = match &self.tables[..] {
+            [] => String::new(),
+            [table] => format!(", in {table}"),
+            all => format!(
+                ", apart from those that triggers and foreign keys change. It can change: {}",
+                all.join(", ")
+            ),
+        };
+        format!("Rows that would change: {}{tables}", self.changes)
     }
 
-    fn table(&self) -> String {
-        let head = self.columns.iter().map(|name| quoting::value(name.as_bytes())).collect();
-        let lines = self.rows.iter().map(|row| row.iter().map(cell).collect());
-        table(&std::iter::once(head).chain(lines).collect::<Vec<_>>())
+    fn print(&self, style: Style) -> io::Result<()> {
+        let mut printer = Printer::new(style);
+        printer.begin(self.columns.clone())?;
+        self.rows.iter().try_for_each(|row| printer.add(row))?;
+        printer.end()
     }
+
+    fn report(&self, summary: &str, style: Style) -> Result<Report, CliError> {
+        if style != Style::Json && !self.rows.is_empty() {
+            printed(self.print(style))?;
+        }
+        if let Style::Rows(RowFormat::Csv | RowFormat::Jsonl) = style {
+            drop(writeln!(io::stderr(), "{summary}"));
+            return Ok(Report::silent(0));
+        }
+        Ok(Report::new(
+            summary,
+            json!({ "columns": self.columns, "rows": self.rows, "changes": self.changes }),
+        ))
+    }
+}
+
+/// A reader such as `head` may close the pipe.
+fn printed(outcome: io::Result<()>) -> Result<Report, CliError> {
+    let error = outcome.err().filter(|it| it.kind() != io::ErrorKind::BrokenPipe);
+    error.map_or(Ok(Report::silent(0)), |it| Err(CliError::Print(it)))
+}
+
+/// Fetches the rows page by page, and prints each as it comes.
+async fn read(client: &Client, script: &str, style: Style) -> Result<Report, CliError> {
+    let cursor = format!("{:032x}", rand::random::<u128>());
+    let ask = async |page: Option<u64>| {
+        let args = json!({ "sql": if page == Some(0) { script } else { "" }, "cursor": cursor, "page": page });
+        let args = serde_json::value::to_raw_value(&args).expect("strings can be encoded");
+        client
+            .query(Invocation::encode(SQL_QUERY, &args, None))
+            .await
+            .map(|it| it.result)
+            .map_err(in_words)
+    };
+    let (mut printer, mut text) = (Printer::new(style), Vec::new());
+    for number in 0.. {
+        let page = ask(Some(number)).await.inspect_err(|_| printer.break_off())?;
+        let Some((&first @ (MORE_PAGES | LAST_PAGE), more)) = page.split_first() else {
+            // An earlier release sends all rows at once.
+            return printed(
+                serde_json::from_slice::<Rows>(&page)
+                    .map_err(|_other| refused(NO_TABLES))?
+                    .print(style),
+            );
+        };
+        text.extend_from_slice(more);
+        let end = text.iter().rposition(|it| *it == b'\n').map_or(0, |at| at + 1);
+        match print_lines(&mut printer, &text[..end]) {
+            Ok(None) if first == LAST_PAGE => break,
+            Ok(None) => drop(text.drain(..end)),
+            Ok(Some(error)) => {
+                printer.break_off();
+                return Err(refused(error));
+            }
+            Err(error) => {
+                // Otherwise the node ends the read by itself.
+                drop(ask(None).await);
+                return printed(Err(error));
+            }
+        }
+    }
+    printed(printer.end())
+}
+
+/// Returns the error among the lines, if there is one.
+fn print_lines(printer: &mut Printer, text: &[u8]) -> io::Result<Option<String>> {
+    for line in text.split_inclusive(|it| *it == b'\n') {
+        if line.starts_with(b"[") {
+            printer.add(&serde_json::from_slice::<Vec<Value>>(line)?)?;
+            continue;
+        }
+        match serde_json::from_slice(line)? {
+            Note::Columns(columns) => printer.begin(columns)?,
+            Note::Error(error) => return Ok(Some(error)),
+        }
+    }
+    Ok(None)
 }
 
 fn in_words(error: Error) -> Error {
@@ -86,11 +255,4 @@ fn in_words(error: Error) -> Error {
     };
     let detail = tables::Refusal::parse(reason).map_or_else(other, |it| it.detail);
     Refusal::Machine(detail.into()).into()
-}
-
-fn cell(value: &Value) -> String {
-    let exact = value["int"].as_str().or(value["float"].as_str()).map(str::to_owned);
-    let text = value.as_str().map(|text| quoting::value(text.as_bytes()));
-    let null = value.is_null().then(|| "NULL".to_owned());
-    exact.or(text).or(null).unwrap_or_else(|| value.to_string())
 }

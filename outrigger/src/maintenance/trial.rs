@@ -249,7 +249,9 @@ impl Trial {
         match Answer::from_bytes(answer.into()) {
             Some(Answer::Ran(Ran { setback: Some(setback), .. })) => bail!(setback.reason),
             Some(Answer::Ran(ran)) => Ok(ran.runs.first().context("it has not run")?.result()),
-            Some(Answer::Repeated(_)) | None => bail!("its answer is invalid"),
+            Some(Answer::Repeated(_) | Answer::NotPurged(_)) | None => {
+                bail!("its answer is invalid")
+            }
         }
     }
 

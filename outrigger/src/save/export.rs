@@ -52,14 +52,7 @@ pub(crate) fn run(Export { file, from, until, cluster }: &Export) -> Result<Exit
     let body = work.path().join("body");
     let moment = match from {
         None => read_cluster(cluster, &body)?,
-        Some(archive) if Archive::is_at(archive) => read_archive(archive, *until, &body)?,
-        Some(other) if until.is_some() || other.is_dir() => {
-            bail!(usage(format!(
-                "{} is no archive of `outrigger save --archive`",
-                other.display()
-            )));
-        }
-        Some(backup) => read_snapshot(backup, &body)?,
+        Some(from) => read_past(from, *until, &body)?.0,
     };
     export(&body, copy.path()).map_err(|error| anyhow!("nothing was exported: {error}"))?;
     let size = size_text(copy.as_file().metadata().map_err(failed)?.len());
@@ -72,7 +65,20 @@ pub(crate) fn run(Export { file, from, until, cluster }: &Export) -> Result<Exit
     Ok(ExitCode::SUCCESS)
 }
 
-fn read_cluster(cluster: &SourceArgs, body: &Path) -> Result<String> {
+/// Writes the body of a snapshot with the state of a backup, or of a moment of an archive. Returns that moment
+/// in words, and whether the archive ends before it.
+pub(crate) fn read_past(from: &Path, until: Option<Moment>, body: &Path) -> Result<(String, bool)> {
+    if Archive::is_at(from) {
+        read_archive(from, until, body)
+    } else if until.is_some() || from.is_dir() {
+        bail!(usage(format!("{} is no archive of `outrigger save --archive`", from.display())));
+    } else {
+        Ok((read_snapshot(from, body)?, false))
+    }
+}
+
+/// The same for the present state of a cluster.
+pub(crate) fn read_cluster(cluster: &SourceArgs, body: &Path) -> Result<String> {
     let (source, copy) = (cluster.find()?, body.with_extension("snapshot"));
     // A snapshot of the store can take long, and would be of no use.
     let status = runtime()?.block_on(async { source.client().status().await });
@@ -84,7 +90,7 @@ fn read_cluster(cluster: &SourceArgs, body: &Path) -> Result<String> {
     Ok(fs::remove_file(copy).map(|()| moment)?)
 }
 
-fn read_archive(archive: &Path, until: Option<Moment>, body: &Path) -> Result<String> {
+fn read_archive(archive: &Path, until: Option<Moment>, body: &Path) -> Result<(String, bool)> {
     let scratch = match Scratch::start(archive, until, without_program(), None) {
         Err(error) if error.is::<NeedsProgram>() => {
             Scratch::start(archive, until, Programs::default(), None)
@@ -93,7 +99,7 @@ fn read_archive(archive: &Path, until: Option<Moment>, body: &Path) -> Result<St
     }?;
     runtime()?.block_on(async { take_snapshot(&scratch.client()?, 0).await })?;
     read_snapshot(&newest_snapshot_in(scratch.directory())?, body)?;
-    Ok(scratch.moment.clone())
+    Ok((scratch.moment.clone(), scratch.is_after_end))
 }
 
 /// Writes the body of a snapshot to a file. Returns its moment, in words.

@@ -25,8 +25,7 @@ use protocol::client::overview::size_text;
 use protocol::client::schedules::UNNAMED;
 
 use self::output::{Output, Pipe};
-use self::source::Source;
-pub(crate) use self::source::SourceArgs;
+pub(crate) use self::source::{Source, SourceArgs};
 use crate::commands::{eprint_line, invoked_as, print_line, usage};
 use crate::scratch::NO_PROGRAM;
 

@@ -17,7 +17,7 @@ use protocol::token::Token;
 use protocol::wire::{Connection, MAX_DEADLINE};
 use raft::snapshots::storage;
 use raft::wal::RealDisk;
-use raft_client::{Client, Credentials, Endpoint, KeyFile, NodeStatus, Options};
+use raft_client::{Client, Credentials, Endpoint, KeyFile, MemberStatus, NodeStatus, Options};
 
 use crate::commands::{ClusterArgs, eprint_line, runtime, usage};
 use crate::control::{ControlError, Description, NodeDescription};
@@ -104,6 +104,11 @@ impl Source {
         Client::new(self.options.clone())
     }
 
+    /// Returns a client that asks only this node.
+    pub(crate) fn client_at(&self, endpoint: Endpoint) -> Client {
+        client_at(&self.options, endpoint)
+    }
+
     pub(super) fn credentials(&self) -> Option<&Credentials> {
         self.options.credentials.as_ref()
     }
@@ -123,6 +128,20 @@ impl Source {
             return Err(advise(NO_ANSWER, &reasons));
         }
         Ok(nodes.into_iter().rev().map(|(_, endpoint)| endpoint).collect())
+    }
+
+    /// Returns the members as the leader knows them. Another node may be far behind.
+    pub(crate) async fn members(&self) -> Result<Vec<MemberStatus>> {
+        let all = self
+            .client()
+            .status_of_all()
+            .await
+            .into_iter()
+            .filter_map(|(at, it)| Some((at, it.ok()?)));
+        let (best, _) = all
+            .max_by_key(|(_, it)| (it.is_leader(), it.term))
+            .ok_or_else(|| anyhow!(NO_ANSWER))?;
+        Ok(self.client_at(best).members().await?)
     }
 
     /// Tells every node that answers. Returns the newest note that one had.
@@ -215,7 +234,7 @@ impl Source {
         Ok(connect_monitor(at, self.options.credentials.as_ref(), CONNECT_LIMIT).await?)
     }
 
-    async fn operator(&self, endpoint: &Endpoint) -> Result<Operator, CallError> {
+    pub(crate) async fn operator(&self, endpoint: &Endpoint) -> Result<Operator, CallError> {
         Operator::connect(endpoint, self.options.credentials.as_ref(), 0, CONNECT_LIMIT).await
     }
 

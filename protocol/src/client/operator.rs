@@ -81,6 +81,12 @@ pub enum Request {
     History { limit_mib: Option<u64> },
     /// Returns what a rollout must wait for at this node, if anything.
     Rollout,
+    /// Lets the leader write an edit of a program's tables. The edit and the answer are internal.
+    Edit { edit: super::archive::Base64 },
+    /// Lets this node remove from its tables and its sessions what was deleted up to this entry.
+    PurgeState { entry: u64 },
+    /// After that, lets this node replace its log and its snapshots by one snapshot that has this entry.
+    PurgeLog { entry: u64, waits_for_archives: bool },
 }
 
 /// What a node whose results differ asks of the leader. It repeats that as long as it is due.
@@ -186,9 +192,14 @@ impl Operator {
     ) -> Result<T, CallError> {
         let mut context = tarpc::context::current();
         context.deadline = Instant::now() + limit;
-        let answer = self.0.call(context, serde_json::json!(request).to_string()).await;
+        let answer = self.0.call(context, json_of(request)).await;
         let answer = answer.map_err(|error| CallError::NoAnswer(error.to_string()))?;
         serde_json::from_str(&answer.map_err(CallError::Failed)?)
             .map_err(|error| CallError::NoAnswer(format!("invalid answer: {error}")))
     }
+}
+
+/// It is not generic, so it is optimised also where its caller is not.
+fn json_of(request: &Request) -> String {
+    serde_json::json!(request).to_string()
 }

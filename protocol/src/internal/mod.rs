@@ -1,5 +1,6 @@
 //! What only Outrigger's own crates need. Any release can change it.
 
+pub mod edits;
 pub mod orders;
 
 use crate::level::Level;
@@ -15,3 +16,20 @@ pub const NOT_APPLIED: &str = "not applied: ";
 
 /// Stands in the status of a program that does not start, while its tables are kept up to date.
 pub const TABLES_GO_ON: &str = ". Its tables go on without it";
+
+/// The first byte of each page of rows that a node streams for `outrigger sql`. An earlier release answers with JSON.
+pub const MORE_PAGES: u8 = b'+';
+/// Takes the place of [`MORE_PAGES`] in the last page.
+pub const LAST_PAGE: u8 = b'.';
+
+/// Whether a spreadsheet would compute this cell of CSV. Such a cell gets an apostrophe in front, and so does one that would lose its own.
+pub fn needs_guard(cell: &str) -> bool {
+    let text = cell.trim_start_matches('\'');
+    let is_number = || text.bytes().skip(1).all(|it| it.is_ascii_digit() || it == b'.');
+    text.starts_with(['=', '+', '@', '\t', '\r']) || text.starts_with('-') && !is_number()
+}
+
+/// Removes the apostrophe that [`needs_guard`] has asked for.
+pub fn without_guard(cell: &str) -> &str {
+    cell.strip_prefix('\'').filter(|it| needs_guard(it)).unwrap_or(cell)
+}

@@ -37,6 +37,10 @@ pub enum Order {
     /// The cluster has this level, and the log has the migrations that the next snapshot lacks.
     #[prost(uint32, tag = 5)]
     Level(u32),
+    /// Write the tables to a new file, and delete the files that were set aside. With `false`, only say whether
+    /// the tables still have that file, or were restored or opened since.
+    #[prost(bool, tag = 6)]
+    Purge(bool),
 }
 
 /// The answer to an [`Order`]. The other orders have none.
@@ -48,6 +52,9 @@ pub enum Answer {
     /// To [`Order::Repeat`].
     #[prost(message, tag = 2)]
     Repeated(Repeated),
+    /// Why [`Order::Purge`] was not carried out.
+    #[prost(string, tag = 3)]
+    NotPurged(String),
 }
 
 /// A version whose migrations fail.
@@ -209,13 +216,13 @@ pub struct Piece {
 
 #[derive(Message)]
 struct Ordered {
-    #[prost(oneof = "Order", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "Order", tags = "1, 2, 3, 4, 5, 6")]
     order: Option<Order>,
 }
 
 #[derive(Message)]
 struct Answered {
-    #[prost(oneof = "Answer", tags = "1, 2")]
+    #[prost(oneof = "Answer", tags = "1, 2, 3")]
     answer: Option<Answer>,
 }
 

@@ -76,6 +76,14 @@ pub(crate) fn has_happened(directory: &Path) -> bool {
     directory.join("member").join(STARTED_OVER).exists()
 }
 
+/// Deletes the data that [`move_aside`] has kept, for a purge.
+pub(crate) fn delete_outdated(directory: &Path) -> io::Result<()> {
+    match protocol::large_file::remove_all(&directory.join(OUTDATED)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        outcome => outcome,
+    }
+}
+
 /// Moves marked data aside, and returns its new place. It replaces what was moved there before.
 /// The cluster key and the addresses of the other members stay.
 ///

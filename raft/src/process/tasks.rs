@@ -122,6 +122,7 @@ impl PipelineTask {
         mut ending: Ending,
         mut stop: watch::Receiver<bool>,
     ) {
+        reports.log.get_or_init(|| self.log.errands());
         let mut drain: Option<Drain> = None;
         let began = std::time::Instant::now();
         let mut ticks = interval(self.tick);

@@ -437,6 +437,14 @@ impl Sessions {
         }
     }
 
+    /// Drops the kept results up to this entry, for a purge.
+    pub(crate) fn forget_results_up_to(&mut self, entry: Index) {
+        let old = self.table.results().filter(|(_, index, _)| *index <= entry);
+        for command_id in old.map(|(command_id, ..)| command_id).collect::<Vec<_>>() {
+            self.forget_result(command_id);
+        }
+    }
+
     /// Keeps the results of another node's table.
     pub(crate) fn adopt_results(&mut self, other: &SessionTable) {
         other.results().for_each(|(command_id, index, it)| self.keep_result(command_id, index, it));

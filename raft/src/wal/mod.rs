@@ -53,6 +53,7 @@ pub(crate) use self::error::{During, REPLACE_NODE};
 pub use self::inspection::{Inspection, Item, LogState, SegmentSummary, inspect};
 pub(crate) use self::opening::LOCK_FILE;
 pub(crate) use self::record::{decode_meta, encode_meta};
+pub(crate) use self::writer::Errands;
 pub use self::writer::{Question, Request, SyncCost, WalEvent, Worker, Writer};
 
 use self::block::BLOCK_BYTES;
@@ -137,6 +138,8 @@ pub struct Wal {
     next_seq: u64,
     frame: FrameBuffer,
     preparer: Preparer,
+    /// A purge has begun this segment. The files of earlier ones are not reused.
+    first_clean: u32,
     /// An append or a compaction failed.
     stopped: bool,
     _lock: Box<dyn Send>,

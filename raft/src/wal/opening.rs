@@ -60,6 +60,7 @@ impl Wal {
             next_seq: 1,
             frame: FrameBuffer::default(),
             preparer,
+            first_clean: 0,
             stopped: false,
             _lock: lock,
         }

@@ -127,6 +127,16 @@ impl Preparer {
         Ok(true)
     }
 
+    /// Deletes the files that were kept for reuse, because they have old entries.
+    pub(super) fn discard_all(&mut self) -> Result<(), DiskError> {
+        let prepared = self.task.take().and_then(|task| {
+            task.cancelled.store(true, Ordering::Relaxed);
+            task.thread.join().ok().flatten()
+        });
+        let mut paths = self.spares.drain(..).chain(prepared.map(|it| it.path));
+        paths.try_for_each(|path| self.disk.remove(&path).during("remove", &path))
+    }
+
     fn create_now(&mut self, at_least: u64) -> Result<Prepared, DiskError> {
         let is_urgent = self.background && self.spares.is_empty() && self.writes_zeros;
         let bytes =

@@ -73,10 +73,40 @@ struct Shared {
 #[derive(Default)]
 struct Mailbox {
     requests: Vec<Request>,
+    errands: Vec<Errand>,
     /// No more requests will arrive.
     closed: bool,
     /// The thread has ended and takes no more requests.
     ended: bool,
+}
+
+type Errand = Box<dyn FnOnce(&mut Wal) -> Result<(), WriteError> + Send>;
+
+/// Lets another task than the pipeline use the log, between two batches. [`Request`] is released, and cannot grow.
+#[derive(Clone)]
+pub(crate) struct Errands(Arc<Shared>);
+
+impl std::fmt::Debug for Errands {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Errands").finish_non_exhaustive()
+    }
+}
+
+impl Errands {
+    /// Returns `None` if the log has failed, or is closed.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        work: fn(&mut Wal) -> Result<T, WriteError>,
+    ) -> Option<T> {
+        let (reply, outcome) = tokio::sync::oneshot::channel();
+        {
+            let mut mailbox = self.0.mailbox();
+            (!mailbox.ended).then_some(())?;
+            mailbox.errands.push(Box::new(move |wal| work(wal).map(|it| drop(reply.send(it)))));
+        }
+        self.0.filled.notify_one();
+        outcome.await.ok()
+    }
 }
 
 /// Request to the log thread.
@@ -170,6 +200,10 @@ impl Writer {
         }
     }
 
+    pub(crate) fn errands(&self) -> Errands {
+        Errands(Arc::clone(&self.shared))
+    }
+
     fn send(&self, request: Request) {
         let mut mailbox = self.shared.mailbox();
         if !mailbox.ended {
@@ -197,11 +231,14 @@ impl Shared {
     }
 
     /// Waits for requests and takes all of them. Returns false after the last one.
-    fn drain(&self, into: &mut Vec<Request>) -> bool {
-        let is_idle = |mailbox: &mut Mailbox| mailbox.requests.is_empty() && !mailbox.closed;
-        let mailbox = self.filled.wait_while(self.mailbox(), is_idle);
-        std::mem::swap(&mut mailbox.unwrap_or_else(PoisonError::into_inner).requests, into);
-        !into.is_empty()
+    fn drain(&self, into: &mut Vec<Request>, errands: &mut Vec<Errand>) -> bool {
+        let is_idle =
+            |it: &mut Mailbox| it.requests.is_empty() && it.errands.is_empty() && !it.closed;
+        let mut mailbox =
+            self.filled.wait_while(self.mailbox(), is_idle).unwrap_or_else(PoisonError::into_inner);
+        std::mem::swap(&mut mailbox.requests, into);
+        std::mem::swap(&mut mailbox.errands, errands);
+        !into.is_empty() || !errands.is_empty()
     }
 }
 
@@ -217,6 +254,7 @@ impl Thread {
         let mut mailbox = self.shared.mailbox();
         mailbox.ended = true;
         mailbox.requests.clear();
+        mailbox.errands.clear();
         drop(mailbox);
         match result {
             Ok(Ok(())) => {}
@@ -229,9 +267,10 @@ impl Thread {
     }
 
     fn run_until_error(&mut self) -> Result<(), WriteError> {
-        let mut requests = Vec::new();
-        while self.shared.drain(&mut requests) {
+        let (mut requests, mut errands) = (Vec::new(), Vec::new());
+        while self.shared.drain(&mut requests, &mut errands) {
             self.worker.work(requests.drain(..))?;
+            errands.drain(..).try_for_each(|errand| errand(&mut self.worker.wal))?;
         }
         Ok(())
     }

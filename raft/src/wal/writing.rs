@@ -5,6 +5,7 @@ use super::log::Place;
 use super::record::{Record, State};
 use super::segment::Segment;
 use super::{DiskError, FRAME_BYTES, MAX_RECORD_BYTES, Wal, WriteError};
+use crate::consensus::Index;
 
 impl Wal {
     /// Writes the records as one or more frames. Syncs each frame before the next one.
@@ -29,7 +30,9 @@ impl Wal {
         let oldest_needed = self.log.oldest_segment().unwrap_or(newest);
         let count = self.segments.partition_point(|segment| segment.id < oldest_needed);
         for segment in self.segments.drain(..count) {
-            let reused = segment.is_recyclable() && self.preparer.recycle(&segment.path)?;
+            let reused = segment.id >= self.first_clean
+                && segment.is_recyclable()
+                && self.preparer.recycle(&segment.path)?;
             if !reused {
                 self.disk.remove(&segment.path).during("remove", &segment.path)?;
             }
@@ -62,6 +65,27 @@ impl Wal {
         if self.newest().has_room(payload_bytes) {
             return Ok(());
         }
+        self.roll(payload_bytes)
+    }
+
+    /// For a purge: later entries go into files that have never had an earlier entry, and the files so far are deleted when
+    /// the log is compacted, not reused. Returns the last entry of those files.
+    pub(crate) fn begin_clean_segment(&mut self) -> Result<Index, WriteError> {
+        self.guarded(|wal| {
+            wal.preparer.discard_all()?;
+            wal.roll(0)?;
+            wal.first_clean = wal.newest().id;
+            Ok(wal.drop_old_segments()?)
+        })?;
+        Ok(self.log.last().index)
+    }
+
+    /// Whether all files from before [`Self::begin_clean_segment`] are gone.
+    pub(crate) fn is_clean(&self) -> bool {
+        self.segments.front().is_some_and(|it| it.id >= self.first_clean)
+    }
+
+    fn roll(&mut self, payload_bytes: usize) -> Result<(), WriteError> {
         let id = self.newest().id + 1;
         if id == u32::MAX {
             return Err(InvalidRecord("no segment number left".to_owned()).into());
@@ -123,4 +147,60 @@ fn measure<'r>(records: impl Iterator<Item = Record<'r>>) -> Result<(usize, usiz
 
 fn to_u32(bytes: usize) -> u32 {
     u32::try_from(bytes).expect("a frame is smaller than 4 GiB")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::sync::Arc;
+
+    use super::super::{Options, RealDisk};
+    use super::*;
+    use crate::consensus::{
+        BatchNo, Entry, LogId, Membership, NodeId, NodeInfo, Payload, Persist, SnapshotMeta, Term,
+    };
+
+    #[test]
+    fn no_file_has_an_entry_from_before_a_clean_segment_once_the_log_is_compacted() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = Options { segment_bytes: 4096, sync: false, ..Options::default() };
+        let (mut wal, _) = Wal::open(Arc::new(RealDisk), dir.path(), options.clone()).unwrap();
+        let id = |index| LogId::new(Term(1), Index(index));
+        let append = |wal: &mut Wal, index, text: &str| {
+            let append =
+                vec![Entry { id: id(index), payload: Payload::Command(text.repeat(60).into()) }];
+            wal.append(&[Persist {
+                batch: BatchNo(index),
+                append,
+                commit_index: Index(index),
+                ..Persist::default()
+            }])
+            .unwrap();
+        };
+        let nodes = [(NodeId(1), NodeInfo::default())].into();
+        let membership = Membership { voters: [NodeId(1)].into(), nodes, ..Membership::default() };
+        let base = |index| SnapshotMeta {
+            last: id(index),
+            membership: membership.clone(),
+            membership_index: Index(1),
+        };
+        (1..=40).for_each(|index| append(&mut wal, index, "secret"));
+        // The files of these entries are kept for reuse.
+        wal.compact(&base(20)).unwrap();
+        assert_eq!(wal.begin_clean_segment().unwrap(), Index(40));
+        wal.compact(&base(39)).unwrap();
+        (41..=50).for_each(|index| append(&mut wal, index, "public"));
+        assert!(!wal.is_clean());
+        wal.compact(&base(40)).unwrap();
+        assert!(wal.is_clean());
+        for file in fs::read_dir(dir.path()).unwrap().map(|it| it.unwrap().path()) {
+            assert!(
+                !fs::read(&file).unwrap().windows(6).any(|it| it == b"secret"),
+                "{}",
+                file.display()
+            );
+        }
+        drop(wal);
+        assert_eq!(Wal::open(Arc::new(RealDisk), dir.path(), options).unwrap().1.last, id(50));
+    }
 }

@@ -90,6 +90,14 @@ pub fn obey<M: Machine, T>(
             machine.follow_level(level);
             Some(None)
         }
+        Order::Purge(false) => tables_of(machine).map(|it| {
+            let why = "its state machine has restarted, or was restored, during the purge";
+            (!it.is_purged()).then(|| Answer::NotPurged(why.to_owned()))
+        }),
+        Order::Purge(true) => {
+            let purged = tables_of(machine).map(RunsOnce::purge).transpose()?;
+            purged.map(|it| it.err().map(|why| Answer::NotPurged(why.to_string())))
+        }
         Order::KeepTables(_) => return Ok(Err(OrderError::Invalid)),
     };
     Ok(answer.ok_or(OrderError::NoTables))

@@ -21,7 +21,7 @@ use protocol::level::{Level, SOUND_TABLES};
 
 use super::file::CHECKED;
 use super::sql::{Sql, failure};
-use super::{Database, Tables, checksum};
+use super::{Database, Tables, checksum, vacuum};
 use crate::machine::MachineError;
 use crate::mutex::locked;
 
@@ -148,17 +148,9 @@ fn check_room(path: &Path, pages: u32) -> Result<(), MachineError> {
 
 /// Unlike `VACUUM`, `VACUUM INTO` keeps the rowids. Returns the checksum of the rows in the new file.
 fn copy(old: &Sql, new: &Path) -> rusqlite::Result<u64> {
-    // Without `secure_delete`, SQLite need not write a page that is free.
-    old.db.execute_batch("PRAGMA secure_delete = ON; PRAGMA synchronous = OFF")?;
-    old.db.execute("VACUUM INTO ?", [checked_pages::new_file(new)])?;
+    vacuum::into(old, &checked_pages::new_file(new))?;
     let new = Sql::existing(new)?;
     new.db.execute_batch(&format!("PRAGMA synchronous = OFF; PRAGMA user_version = {CHECKED}"))?;
-    // `VACUUM` leaves out the table of AUTOINCREMENT if no other one needs it any more.
-    if old.own("SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'")?.exists([])? {
-        new.db.execute_batch(
-            "CREATE TABLE outrigger_counted (id INTEGER PRIMARY KEY AUTOINCREMENT);
-             DROP TABLE outrigger_counted",
-        )?;
-    }
+    vacuum::keep_counters(&new, vacuum::has_counters(old)?)?;
     checksum::of_rows(&new)
 }

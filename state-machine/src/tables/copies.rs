@@ -1,16 +1,15 @@
 //! Snapshots, restores and comparisons. Commands go on while another thread reads the tables.
 //!
-//! A snapshot is a file of SQLite, and then the byte [`KIND`]. It is a copy of the pages, so rowids stay.
-//! Pages with checksums are checked on each part of that way.
+//! A snapshot is a file of SQLite, and then the byte [`KIND`]. It is a [copy of the rows](super::vacuum), with their rowids, so it has nothing
+//! that was deleted. Its pages are checked on each part of that way. Tables without checksums are copied page by page, because
+//! a copy of their rows could hide damage.
 
 use std::fs::{self, File};
 use std::io::{self, Cursor, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{Builder, JoinHandle};
-use std::time::{Duration, Instant};
 
 use checked_pages::Pages;
 use protocol::large_file;
@@ -22,32 +21,19 @@ use super::checksum::{self, Checked};
 use super::file::create_or_check;
 use super::room::free_bytes;
 use super::sql::{Sql, failure, is_damage};
+use super::vacuum::{SYNC_BYTES, TEMPORARY, Temporary, Vacuum, sync_and_rest};
 use super::{Database, Tables, checkpoints, conversion, functions, store_position};
 use crate::machine::{Comparable, Equality, LogId, MachineError, NoSnapshot, RestoreFailure};
 
 /// The snapshots of programs that own their state end with other bytes.
 pub const KIND: &[u8] = b"T";
-/// Begins the names of files that no later process needs.
-const TEMPORARY: &str = "copy-";
 const RESTORED: &str = "copy-restored";
 /// The tables as they were when they last could not repeat a result.
 pub(super) const DIFFERED: &str = "differed.sqlite";
 /// Setting tables aside takes two copies, and the snapshot that then replaces them takes three.
 const COPIES_FOR_REPAIR: u64 = 5;
 
-/// A large copy goes to the disk in steps. In one burst, it would hold up the syncs of the log.
-const SYNC_BYTES: u64 = 4 << 20;
 const SYNC_PAGES: i32 = 1024;
-const MAX_REST: Duration = Duration::from_millis(500);
-
-/// Syncs one step of a copy that no command waits for, and then leaves the disk alone for as long.
-#[allow(clippy::disallowed_methods, reason = "the pause is the purpose")]
-fn sync_and_rest(file: &File) -> io::Result<()> {
-    let began = Instant::now();
-    file.sync_data()?;
-    std::thread::sleep(began.elapsed().min(MAX_REST));
-    Ok(())
-}
 
 type Stream = Box<dyn Read + Send>;
 type Reading = fn(&Sql, &Database) -> rusqlite::Result<io::Result<Stream>>;
@@ -55,33 +41,51 @@ type Reading = fn(&Sql, &Database) -> rusqlite::Result<io::Result<Stream>>;
 /// Keeps the present state readable. Its stream is made at the first read, which is on another thread.
 #[allow(clippy::large_enum_variant, reason = "each one has a box of its own")]
 enum Pinned {
+    Rows(Vacuum, Arc<Database>),
     Waiting { sql: Sql, database: Arc<Database>, read: Reading, _copying: Arc<()> },
     Read(Stream),
 }
 
 impl Read for Pinned {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if let Self::Waiting { sql, database, read, .. } = self {
-            let stream = read(sql, database).unwrap_or_else(|error| {
-                if is_damage(&error) {
-                    database.damage.get_or_init(|| error.to_string());
+        let stream = match std::mem::replace(self, Self::Read(Box::new(io::empty()))) {
+            Self::Read(stream) => Ok(stream),
+            Self::Rows(vacuum, database) => match vacuum.finish() {
+                Ok(copy) => Ok(Box::new(Checked::new(ReadOnce::of(&copy)).chain(KIND)) as Stream),
+                Err(MachineError::Damaged { what, .. }) => {
+                    Err(database.damage.get_or_init(|| what).clone())
                 }
-                Err(io::Error::other(error))
-            });
-            let failed =
-                |error| io::Error::other(NoSnapshot(format!("cannot copy the tables: {error}")));
-            *self = Self::Read(stream.map_err(failed)?);
-        }
-        let Self::Read(stream) = self else { unreachable!("replaced above") };
-        stream.read(buffer)
+                Err(error) => Err(error.to_string()),
+            },
+            Self::Waiting { sql, database, read, _copying } => {
+                let note = |error: rusqlite::Error| {
+                    if is_damage(&error) {
+                        database.damage.get_or_init(|| error.to_string());
+                    }
+                    Err(io::Error::other(error))
+                };
+                read(&sql, &database).unwrap_or_else(note).map_err(|it| it.to_string())
+            }
+        };
+        let mut stream = stream.unwrap_or_else(|why| Box::new(Unreadable(why)));
+        let outcome = stream.read(buffer);
+        *self = Self::Read(stream);
+        outcome
     }
 }
 
 /// Gives the disk back what has been read. At the end, that would hold up the syncs of the log.
 struct ReadOnce {
-    file: File,
+    file: Arc<File>,
     read: u64,
     freed: u64,
+}
+
+impl ReadOnce {
+    /// The open file keeps its content when it loses its name.
+    fn of(copy: &Temporary) -> Self {
+        Self { file: Arc::clone(&copy.file), read: 0, freed: 0 }
+    }
 }
 
 impl Read for ReadOnce {
@@ -91,7 +95,7 @@ impl Read for ReadOnce {
         while self.read >= self.freed + SYNC_BYTES {
             // Not every file system can do it.
             _ = fallocate(
-                &self.file,
+                &*self.file,
                 FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
                 self.freed,
                 SYNC_BYTES,
@@ -130,37 +134,21 @@ fn copy_pages(
     }
 }
 
-fn snapshot(sql: &Sql, database: &Database) -> rusqlite::Result<io::Result<Stream>> {
-    static NUMBER: AtomicU64 = AtomicU64::new(0);
-    let path = database
-        .path
-        .with_file_name(format!("{TEMPORARY}{}", NUMBER.fetch_add(1, Ordering::Relaxed)));
-    let file = match File::options().read(true).write(true).create_new(true).open(&path) {
-        Ok(file) => file,
+/// For tables without checksums.
+fn snapshot_of_pages(sql: &Sql, database: &Database) -> rusqlite::Result<io::Result<Stream>> {
+    let temporary = match Temporary::beside(&database.path) {
+        Ok(temporary) => temporary,
         Err(error) => return Ok(Err(error)),
     };
-    let copy = || {
-        let format = sql.db.pragma_query_value(None, "user_version", |row| row.get(0));
-        let has_checksums = format.map(|format: u32| format == super::file::CHECKED)?;
-        let name = if has_checksums { checked_pages::new_file(&path).into() } else { path.clone() };
-        let mut copy = Connection::open(name)?;
-        copy.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")?;
-        copy_pages(&sql.db, &mut copy, || sync_and_rest(&file))?;
-        sql.roll_back()?;
-        copy.execute_batch("PRAGMA journal_mode = DELETE")?;
-        functions::add_pure(&copy)?;
-        // Damage must not spread to the other nodes.
-        checksum::check_structure(&copy, "quick_check").map(|()| has_checksums)
-    };
-    let copied = copy();
-    // The open file keeps its content.
-    drop(fs::remove_file(path));
-    let file = ReadOnce { file, read: 0, freed: 0 };
-    Ok(Ok(if copied? {
-        Box::new(Checked::new(file).chain(KIND))
-    } else {
-        Box::new(file.chain(KIND))
-    }))
+    let mut copy = Connection::open(&temporary.path)?;
+    copy.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")?;
+    copy_pages(&sql.db, &mut copy, || sync_and_rest(&temporary.file))?;
+    sql.roll_back()?;
+    copy.execute_batch("PRAGMA journal_mode = DELETE")?;
+    functions::add_pure(&copy)?;
+    // Damage must not spread to the other nodes.
+    checksum::check_structure(&copy, "quick_check")?;
+    Ok(Ok(Box::new(ReadOnce::of(&temporary).chain(KIND))))
 }
 
 fn stream_of(sum: u64) -> Stream {
@@ -189,9 +177,19 @@ impl Tables {
         }
     }
 
+    fn pin_snapshot(&self) -> Stream {
+        if self.pages.is_none() {
+            return self.pin(snapshot_of_pages);
+        }
+        match Vacuum::begin(&self.database, sync_and_rest) {
+            Ok(vacuum) => Box::new(Pinned::Rows(vacuum, Arc::clone(&self.database))),
+            Err(error) => Box::new(Unreadable(error.to_string())),
+        }
+    }
+
     pub(crate) fn snapshot(&self) -> Stream {
         self.conversion.wants_snapshot.set(false);
-        self.pin(snapshot)
+        self.pin_snapshot()
     }
 
     /// Keeps a copy for the operator, because a snapshot will replace these tables. That must not wait for it.
@@ -202,7 +200,7 @@ impl Tables {
             tracing::warn!("the disk has no room to keep the tables that differ");
             return None;
         }
-        let (mut tables, kept) = (self.pin(snapshot), path.with_file_name(DIFFERED));
+        let (mut tables, kept) = (self.pin_snapshot(), path.with_file_name(DIFFERED));
         let temporary = path.with_file_name(format!("{TEMPORARY}{DIFFERED}"));
         let mut keep = move || {
             let mut copy = File::create(&temporary)?;
@@ -336,6 +334,6 @@ struct Unreadable(String);
 
 impl Read for Unreadable {
     fn read(&mut self, _buffer: &mut [u8]) -> io::Result<usize> {
-        Err(io::Error::other(NoSnapshot(format!("cannot open the tables: {}", self.0))))
+        Err(io::Error::other(NoSnapshot(format!("cannot copy the tables: {}", self.0))))
     }
 }

@@ -5,6 +5,7 @@
 
 use protocol::client::NO_ROOM;
 use protocol::internal::NOT_APPLIED;
+use protocol::internal::edits::Edit;
 use protocol::level::{Level, SOUND_TABLES};
 use protocol::machine::failure::{RAISED, at_entries, one_line};
 use protocol::machine::tables::{Invocation, Refusal, SQL_QUERY};
@@ -13,9 +14,12 @@ use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
 use xxhash_rust::xxh3::Xxh3;
 
+use super::edits::{self, Script};
 use super::run::{Answers, End, Kind, OneRequest, Ran, Rules, Run};
-use super::sql::{CONSTRAINT, INVALID_VALUE, Sql};
+use super::secret::Secret;
+use super::sql::{CONSTRAINT, Failure, INVALID_VALUE, Sql};
 use super::work::{self, Task};
+use super::writes::Journal;
 use super::{Tables, keys, schedules};
 use crate::machine::{Agenda, CommandResult, Entry, EntryKind, Event, Position};
 use crate::mishaps::FAILURES_PER_ENTRY;
@@ -100,6 +104,8 @@ pub(super) struct Step<'a, M> {
     writes: Xxh3,
     /// Whether the node has refused its command for a backlog. Nothing else is refused for one.
     is_overloaded: bool,
+    /// For a run that is undone in any case: the tables that it could have changed.
+    tried: Option<Vec<String>>,
 }
 
 impl<'a, M: Manner> Step<'a, M> {
@@ -123,11 +129,13 @@ impl<'a, M: Manner> Step<'a, M> {
             number: 0,
             writes,
             is_overloaded: false,
+            tried: None,
         }
     }
 
     /// Returns the result, and a checksum of the writes.
     pub(super) fn apply(mut self, entry: &Entry) -> Result<(CommandResult, u64), M::Stop> {
+        let edit = Edit::decode(&entry.command).filter(|_| entry.header.kind == EntryKind::Skip);
         let event = entry.event();
         if let Some(back_ms) = event.as_ref().and_then(|event| event.back_ms) {
             work::set_back(&self.tables.sql, back_ms)?;
@@ -136,10 +144,17 @@ impl<'a, M: Manner> Step<'a, M> {
         self.fire_timers()?;
         let caller = self.tables.callers.of(self.index).map(str::to_owned);
         let caller = caller.as_deref();
-        let result = match &event {
-            Some(Event { sql: Some(statement), .. }) => self.repair(statement, caller),
-            Some(event) => self.apply_event(event).map(|()| CommandResult::Skipped),
-            None => self.command(&entry.command, caller),
+        let result = match (edit, &event) {
+            (Some(Edit::Sql { script, is_dry }), _) => {
+                self.tried = is_dry.then(Vec::new);
+                self.repair(&Script, &script, caller)
+            }
+            (Some(edit), _) => self.edit(&edit, caller),
+            (None, Some(Event { sql: Some(statement), .. })) => {
+                self.repair(&OneRequest, statement, caller)
+            }
+            (None, Some(event)) => self.apply_event(event).map(|()| CommandResult::Skipped),
+            (None, None) => self.command(&entry.command, caller),
         };
         Ok((result?, self.writes.digest()))
     }
@@ -183,18 +198,63 @@ impl<'a, M: Manner> Step<'a, M> {
         Ok(result)
     }
 
-    /// Runs the statement of an operator. No majority decides about an event, so it is like work.
-    fn repair(&mut self, statement: &str, caller: Option<&str>) -> Result<CommandResult, M::Stop> {
+    /// Runs the SQL of an operator. No majority decides about an event, so it is like work.
+    fn repair(
+        &mut self,
+        rules: &'a dyn Rules,
+        statement: &str,
+        caller: Option<&str>,
+    ) -> Result<CommandResult, M::Stop> {
         let args = to_raw_value(&json!({ "sql": statement })).expect("strings can be encoded");
         let run = Run { caller, level: None, ..self.new_run(Kind::Timer, SQL_QUERY, &args) };
-        self.rules = &OneRequest;
+        self.rules = rules;
         Ok(match self.run(&run)? {
+            End::Value(rows) if let Some(tables) = &self.tried => {
+                let mut result: serde_json::Value =
+                    serde_json::from_slice(&rows).unwrap_or_default();
+                result["tables"] = json!(tables);
+                CommandResult::Done(result.to_string().into())
+            }
             End::Value(rows) => CommandResult::Done(rows),
             End::Refused(refusal) => refusal.into_result(),
             End::Raised(error) | End::Failed(error) => {
                 Refusal::new("SqlError", error).into_result()
             }
         })
+    }
+
+    /// Runs an edit that needs neither the program nor a time limit.
+    fn edit(&mut self, edit: &Edit, caller: Option<&str>) -> Result<CommandResult, M::Stop> {
+        let args = to_raw_value(&json!({})).expect("it is empty");
+        let (run, place) = (self.new_run(Kind::Timer, SQL_QUERY, &args), self.place);
+        let refusal = |why| Refusal::new("SqlError", why);
+        if let Some(End::Failed(why)) = self.manner.known_end(self.tables, &run, place) {
+            return Ok(refusal(why).into_result());
+        }
+        let sql = &self.tables.sql;
+        sql.order("SAVEPOINT run")?;
+        self.manner.begin_run(sql);
+        {
+            let mut guard = sql.guard();
+            (guard.deadline, guard.index, guard.time_ms) = (None, self.index, self.time_ms);
+            (guard.secret, guard.caller) = (Some(Secret::default()), caller.map(str::to_owned));
+            guard.has_last_rowid = false;
+        }
+        let refusal = match edits::execute(sql, edit, false) {
+            Ok(result) => {
+                let tables = edits::tables_of(sql, edit)?;
+                if let Some(journal) = sql.journal.borrow_mut().as_mut() {
+                    journal.note_edit(edit, &result, &sql.guard(), tables);
+                }
+                sql.order("RELEASE run")?;
+                return Ok(CommandResult::Done(result.into()));
+            }
+            Err(Failure::Machine(error)) => return Err(error.into()),
+            Err(Failure::Rejected { detail, .. }) => refusal(detail),
+            Err(Failure::TimeIsOver) => refusal("it was interrupted".to_owned()),
+        };
+        self.manner.undo_run(sql, &run, place, &End::Refused(refusal.clone()))?;
+        Ok(refusal.into_result())
     }
 
     fn fire_timers(&mut self) -> Result<(), M::Stop> {
@@ -297,7 +357,10 @@ impl<'a, M: Manner> Step<'a, M> {
         self.is_overloaded = is_overloaded;
         let end = self.manner.judge(self.tables, run, place, ran)?;
         let sql = &self.tables.sql;
-        if !matches!(end, End::Value(_)) {
+        if let Some(tables) = &mut self.tried {
+            tables.extend(sql.journal.borrow().iter().flat_map(Journal::tables_of_run));
+        }
+        if !matches!(end, End::Value(_)) || self.tried.is_some() {
             return self.manner.undo_run(sql, run, place, &end).map(|()| end);
         }
         self.number = number;

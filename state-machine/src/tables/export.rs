@@ -8,10 +8,11 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use rusqlite::Connection;
+use rusqlite::config::DbConfig;
 
 use super::copies::KIND;
 use super::sql::{Sql, failure, quoted};
-use super::{Tables, file, migrations, tokens};
+use super::{Tables, file, migrations, searches, vacuum};
 use crate::machine::MachineError;
 
 const DOING: &str = "exporting the tables";
@@ -39,11 +40,8 @@ impl From<rusqlite::Error> for ExportError {
     }
 }
 
-/// Writes an export to an empty file. `body` has the body of a snapshot, and is of no use afterwards.
-///
-/// # Errors
-/// The snapshot has no tables or is damaged, or the disk fails.
-pub fn export(body: &Path, to: &Path) -> Result<(), ExportError> {
+/// Opens the tables in the body of a snapshot, which is of no use afterwards.
+pub(super) fn open_body(body: &Path) -> Result<Sql, ExportError> {
     let opened = File::options().read(true).write(true).open(body)?;
     let (end, mut kind) = (opened.metadata()?.len().saturating_sub(1), [0]);
     if opened.read_exact_at(&mut kind, end).is_err() || kind != KIND {
@@ -54,31 +52,27 @@ pub fn export(body: &Path, to: &Path) -> Result<(), ExportError> {
     let sql = Sql::existing(body)?;
     sql.db.execute_batch("PRAGMA synchronous = OFF")?;
     file::create_or_check(&sql, body)?;
+    Ok(sql)
+}
+
+/// Writes an export to an empty file. `body` has the body of a snapshot, and is of no use afterwards.
+///
+/// # Errors
+/// The snapshot has no tables or is damaged, or the disk fails.
+pub fn export(body: &Path, to: &Path) -> Result<(), ExportError> {
+    let sql = open_body(body)?;
+    sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, false)?;
     let of_node = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name GLOB 'outrigger_*' AND name <> 'outrigger_migrations'";
     for name in sql.texts(of_node)? {
         sql.db.execute_batch(&format!("DROP TABLE {}", quoted(&name)))?;
     }
     migrations::forget_texts(&sql)?;
-    // The index of a search keeps the words of deleted rows until it is written anew.
-    let searches = "SELECT substr(name, 1, length(name) - 5) FROM pragma_table_list WHERE type = 'shadow' AND name GLOB '*_data'";
-    for name in sql.texts(searches)? {
-        let mut select = sql.own("SELECT sql FROM sqlite_schema WHERE name = ?")?;
-        let create: String = select.query_one([&name], |row| row.get(0))?;
-        let order = if has_own_content(&create) { "rebuild" } else { "optimize" };
-        let name = quoted(&name);
-        sql.db.execute(&format!("INSERT INTO {name} ({name}) VALUES (?)"), [order])?;
-    }
+    searches::forget_deleted(&sql)?;
     // It copies only rows, so no free page comes along. The new pages have no room for checksums.
     let mut uri = "file:".to_owned();
     to.as_os_str().as_encoded_bytes().iter().for_each(|byte| _ = write!(uri, "%{byte:02x}"));
-    sql.db.execute("VACUUM INTO ?", [uri + "?vfs=unix&reserve=0"])?;
+    vacuum::into(&sql, &(uri + "?vfs=unix&reserve=0"))?;
     Ok(Connection::open(to)?.execute_batch("PRAGMA user_version = 0; PRAGMA application_id = 0")?)
-}
-
-/// Whether the statement that has made a search lacks the option `content`.
-fn has_own_content(create: &str) -> bool {
-    let code: Vec<_> = tokens::code(create).collect();
-    !code.array_windows().any(|[option, sign]| option.is(&["content"]) && sign.is(&["="]))
 }
 
 impl Tables {

@@ -32,7 +32,7 @@ use super::guard::Mode;
 use super::sql::{Failure, Sql, failure, quoted};
 use super::values::MAX_VALUE_BYTES;
 use super::writes::Migration;
-use super::{DIRECTORY, FILE, Scrutiny, Tables, advice};
+use super::{DIRECTORY, FILE, Scrutiny, Tables, advice, import};
 use crate::machine::MachineError;
 
 /// For `state-machine`: its cluster has had the checks of migrations from its beginning.
@@ -218,7 +218,7 @@ pub(super) fn forget_texts(sql: &Sql) -> rusqlite::Result<()> {
     Ok(())
 }
 
-/// Stands in the tables for a text that is too long for a row, and in an export for each text.
+/// Stands in the tables for a text that is too long for a row, and for each text in an export or after a purge.
 fn summary(text: &str) -> String {
     format!("-- {} bytes with the checksum {:032x}", text.len(), xxh3_128(text.as_bytes()))
 }
@@ -332,6 +332,8 @@ impl<'a> Pending<'a> {
     fn run_all(&self, last: &str) -> Result<(), Stop> {
         let sql = self.sql;
         sql.guard().has_last_rowid = false;
+        // Its rows wait in tables that follow the old schema.
+        import::abandon(sql)?;
         let own = own_names(sql)?;
         if sql.is_ordinary(Mode::Migration) {
             statements::drop_temporary(sql)?;

@@ -22,9 +22,11 @@
 //! | `alarm` | stops a statement at its time limit |
 //! | `work`, `schedules`, `keys`, `same_json` | timers and effects, schedules, and idempotency keys, as rows |
 //! | `migrations` | brings the schema to that of the program |
-//! | `queries`, `openapi` | reads, on connections of their own |
+//! | `queries`, `cursors`, `openapi` | reads, on connections of their own |
 //! | `copies`, `checksum` | snapshots, restores and comparisons |
-//! | `export` | the tables as a plain file of SQLite |
+//! | `vacuum`, `searches`, `purge` | a copy of the tables, or a new file for them, that has nothing deleted |
+//! | `edits`, `import` | what operators write: scripts of SQL, and rows from outside |
+//! | `sources`, `export` | in the command `outrigger`: where those rows come from; the tables as a plain file of SQLite |
 //! | `file`, `conversion` | the formats of the file, and the way from the first to the second, whose pages have checksums |
 //! | `watch` | looks for damage and for deleted files, in the background |
 //! | `syncs`, `checkpoints` | make the WAL of SQLite durable, and keep it short, beside the commands |
@@ -39,31 +41,38 @@ mod checkpoints;
 mod checksum;
 mod conversion;
 mod copies;
+mod cursors;
 mod declaration;
+mod edits;
 mod entry;
 mod export;
 mod file;
 mod functions;
 mod guard;
+mod import;
 mod keys;
 mod migrations;
 mod once;
 mod openapi;
 mod parameters;
+mod purge;
 mod queries;
 mod repeat;
 mod room;
 mod run;
 mod same_json;
 mod schedules;
+mod searches;
 mod secret;
 pub(crate) mod simulation;
+pub(crate) mod sources;
 mod sql;
 mod syncs;
 mod test_connection;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod vacuum;
 mod values;
 mod watch;
 mod work;
@@ -93,9 +102,11 @@ pub use self::export::{ExportError, export};
 pub use self::migrations::CHECKED_VARIABLE;
 pub(crate) use self::once::{Terms, run_once};
 pub use self::queries::WARNINGS_QUERY;
-pub(crate) use self::queries::{QUERY_LIMIT, Reader, query_failed, unavailable};
+pub(crate) use self::queries::{Reader, query_failed, unavailable};
 pub(crate) use self::repeat::repeat;
-pub(crate) use self::run::{Broken, End, OneRequest, Reply, Rules, Run, Said, request};
+pub(crate) use self::run::{
+    Broken, End, OneRequest, QUERY_LIMIT, Reply, Rules, Run, Said, request,
+};
 use self::sql::{Sql, failure};
 use self::syncs::Syncer;
 pub use self::writes::describe_writes;
@@ -154,10 +165,13 @@ pub(crate) struct Database {
     reverses_rows: AtomicBool,
     /// Whether the last batch was below [`level::SOUND_TABLES`]. Queries follow the rules of commands.
     has_old_rules: AtomicBool,
+    /// Whether the file is that of a purge, and was not restored since.
+    is_purged: AtomicBool,
     /// Queries share it. One that finds the WAL too long takes it alone.
     readers: RwLock<()>,
-    /// Each snapshot and comparison has a clone while it reads.
+    /// Each snapshot, comparison and cursor has a clone while it reads.
     copying: Arc<()>,
+    cursors: cursors::Cursors,
     /// Counts migrations and restores. A query of a new version waits for them.
     schemas: Mutex<u64>,
     new_schema: Condvar,
@@ -188,6 +202,8 @@ pub(crate) struct Tables {
     syncer: Syncer,
     /// Whether the program has a migration that the tables lack.
     is_behind: bool,
+    /// The time of the last edit that the node has run itself.
+    edited_ms: Option<u64>,
     pub(crate) scrutiny: Scrutiny,
     agenda: Agenda,
     /// Whether failed work causes a warning in the agenda, as a trial expects.
@@ -240,6 +256,7 @@ impl Tables {
             time_ms: 0,
             syncer,
             is_behind: false,
+            edited_ms: None,
             scrutiny: Scrutiny::default(),
             agenda: Agenda::default(),
             warns: false,
@@ -281,6 +298,7 @@ impl Tables {
             self.sql.own(position)?.query_one([], |row| <(i64, i64, i64)>::try_from(row))?;
         self.applied = LogId { term: term.cast_unsigned(), index: index.cast_unsigned() };
         self.time_ms = time_ms.cast_unsigned();
+        self.database.is_purged.store(false, Ordering::Relaxed);
         // Until a batch names its level, only checksums prove that the cluster has the new rules.
         self.database.has_old_rules.store(self.pages.is_none(), Ordering::Relaxed);
         self.sql.note_schema()?;

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use protocol::level;
 use protocol::machine::MAX_RESULT_BYTES;
@@ -15,14 +15,12 @@ use serde_json::value::RawValue;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::guard::Mode;
-use super::run::{Answers, Broken, End, Kind, Ran, Rules, Run, too_slow};
+use super::run::{Answers, Broken, End, Kind, QUERY_LIMIT, Ran, Rules, Run, too_slow};
 use super::sql::{Failure, Sql, is_damage};
-use super::{Database, Declaration, openapi, schedules};
+use super::{Database, Declaration, cursors, openapi, schedules};
 use crate::machine::CommandResult;
 use crate::mutex::locked;
 
-/// Time for a query.
-pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
 /// The query for the warnings about a program, and those that it has declared. Its answer has a line for each.
 pub const WARNINGS_QUERY: &str = "outrigger.warnings";
 
@@ -37,6 +35,9 @@ struct Statement<'a> {
     sql: String,
     #[serde(borrow, default)]
     values: Vec<&'a RawValue>,
+    /// A name of the client's choice. With it, the answer is a [page](cursors::page).
+    cursor: Option<String>,
+    page: Option<u64>,
 }
 
 /// Returns the answer to a query that has raised an exception, or has taken too long.
@@ -52,6 +53,11 @@ pub(crate) fn unavailable(detail: impl Into<String>) -> CommandResult {
 impl Reader {
     pub(crate) fn new(database: Arc<Database>, cluster: u128) -> Self {
         Self { sql: None, database, cluster }
+    }
+
+    /// Closes its connection, which would keep the space of a file that was replaced.
+    pub(crate) fn disconnect(&mut self) {
+        self.sql = None;
     }
 
     /// Answers a query. After a start of the program, it waits for its migrations until `patience`.
@@ -87,10 +93,11 @@ impl Reader {
             Ok(query) => return Ok(declaration.unknown("query", query.name).into_result()),
             Err(refusal) => return Ok(refusal.into_result()),
         };
+        let database = Arc::clone(&self.database);
         let ran = self.read(declaration, patience, |sql, index, cluster| {
             let Invocation { name, args, .. } = &query;
             if *name == SQL_QUERY {
-                return statement(sql, args, time_ms).map(Ran::Ended);
+                return statement(&database, sql, args, time_ms).map(Ran::Ended);
             } else if *name == SIZE_QUERY {
                 return Ok(Ran::Ended(End::Value(used_bytes(sql)?.to_string().into())));
             }
@@ -164,18 +171,26 @@ impl Reader {
     }
 }
 
-fn used_bytes(sql: &Sql) -> rusqlite::Result<i64> {
+pub(super) fn used_bytes(sql: &Sql) -> rusqlite::Result<i64> {
     let read = |name| sql.db.pragma_query_value(None, name, |row| row.get::<_, i64>(0));
     Ok((read("page_count")? - read("freelist_count")?) * read("page_size")?)
 }
 
 /// Runs the statement of an operator.
-fn statement(sql: &Sql, args: &RawValue, time_ms: u64) -> rusqlite::Result<End> {
+fn statement(
+    database: &Arc<Database>,
+    sql: &Sql,
+    args: &RawValue,
+    time_ms: u64,
+) -> rusqlite::Result<End> {
     let refused = |kind, detail| Ok(End::Refused(Refusal::new(kind, detail)));
-    let Statement { sql: text, values } = match serde_json::from_str(args.get()) {
+    let Statement { sql: text, values, cursor, page } = match serde_json::from_str(args.get()) {
         Ok(statement) => statement,
         Err(error) => return refused("InvalidArguments", error.to_string()),
     };
+    if let Some(id) = cursor {
+        return Ok(cursors::page(database, &id, page, text, time_ms));
+    }
     {
         let mut guard = sql.guard();
         (guard.deadline, guard.time_ms) = (Some(Instant::now() + QUERY_LIMIT), time_ms);

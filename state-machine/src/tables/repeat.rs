@@ -8,15 +8,17 @@ use std::thread::JoinHandle;
 
 use bytes::Bytes;
 use prost::Message;
+use protocol::internal::edits::Edit;
 use protocol::internal::orders::{EntryWrites, Repeated, Repetition};
 use protocol::machine::timers::Work;
 use rusqlite::params_from_iter;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::guard::Mode;
 use super::secret::Secret;
 use super::sql::{Failure, Sql, checksum_of, failure};
 use super::writes::{Counters, Statement, Writes, drawn_key};
-use super::{Tables, migrations, store_position, work};
+use super::{Tables, edits, import, migrations, store_position, work};
 use crate::machine::{LogId, MachineError};
 
 const DOING: &str = "writing the tables";
@@ -47,6 +49,7 @@ pub(super) struct Changes {
     time_ms: Option<u64>,
     pub(super) has_migrated: bool,
     has_planned: bool,
+    has_edited: bool,
 }
 
 impl Changes {
@@ -54,6 +57,7 @@ impl Changes {
         self.time_ms = Some(writes.time_ms);
         self.has_migrated |= !writes.migrations.is_empty();
         self.has_planned |= writes.statements.iter().any(|it| it.is_own);
+        self.has_edited |= writes.statements.iter().any(|it| it.edit.is_some());
     }
 }
 
@@ -97,7 +101,10 @@ pub(crate) fn repeat(
         repetition.to_mut().writes.retain(|it| it.index != entry);
     };
     let patience = LIMITS_OF_ENTRY * tables.limit;
-    let patience = if tables.is_behind { patience + migrations::LIMIT } else { patience };
+    // The last step of an import can take as long as a migration.
+    let imports = tables.edited_ms.is_some_and(|at| tables.time_ms.abs_diff(at) < import::IDLE_MS);
+    let patience =
+        if tables.is_behind || imports { patience + migrations::LIMIT } else { patience };
     let agenda = tables.agenda();
     Ok(Repeated {
         differs_at,
@@ -143,6 +150,9 @@ fn commit(tables: &mut Tables, repetition: &Repetition) -> Result<(), Unrepeated
     }
     sql.order("COMMIT")?;
     (tables.applied, tables.time_ms, tables.agenda) = (last, time_ms, agenda);
+    if changes.has_edited {
+        tables.edited_ms = Some(time_ms);
+    }
     if changes.has_migrated {
         tables.is_behind = migrations::count_done(&sql.db)? < tables.declaration.migrations.len();
         tables.database.note_schema();
@@ -199,7 +209,10 @@ pub(super) fn execute(
 /// Executes a statement, and returns what the leader would have noted.
 fn outcome_of(sql: &Sql, statement: &Statement) -> rusqlite::Result<Option<u64>> {
     let (text, values) = (&statement.sql, statement.values());
-    let outcome = if statement.is_own {
+    let outcome = if let Some(edit) = &statement.edit {
+        let result = Edit::decode(edit).map(|edit| edits::execute(sql, &edit, true)).transpose();
+        result.map(|it| it.map(|it| xxh3_64(it.as_bytes())))
+    } else if statement.is_own {
         sql.guarded(Mode::Bookkeeping, |db| {
             let mut own = db.prepare_cached(&[Mode::Bookkeeping.comment(), text].concat())?;
             let mut rows = own.query(params_from_iter(values))?;

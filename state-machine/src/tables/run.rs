@@ -21,6 +21,8 @@ use super::work::{self, MAX_ARGS_BYTES, NewEffect};
 use super::writes::{Counters, Journal, MAX_RUN_BYTES};
 use crate::machine::Position;
 
+/// Time for a query.
+pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
 /// After the time of a run, a program has this long to end it.
 const GRACE: Duration = Duration::from_secs(1);
 /// Larger numbers are not exact in all readers of JSON.

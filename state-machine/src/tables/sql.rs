@@ -572,9 +572,11 @@ impl Sql {
         });
         self.note_searches()?;
         self.guard_dates()?;
-        if !self.schema.get().defers {
-            return Ok(());
-        }
+        if self.schema.get().defers { self.prepare_for_broken_keys() } else { Ok(()) }
+    }
+
+    /// Call it before a key can be broken, if [`Self::counts_broken_key`] follows.
+    pub(super) fn prepare_for_broken_keys(&self) -> rusqlite::Result<()> {
         self.db.execute_batch(
             "CREATE TEMP TABLE IF NOT EXISTS outrigger_parent (id INTEGER PRIMARY KEY);
              CREATE TEMP TABLE IF NOT EXISTS outrigger_child (
@@ -584,13 +586,13 @@ impl Sql {
     }
 
     /// Whether a commit would fail for a deferred foreign key.
-    ///
-    /// Only unsafe code can read SQLite's count of them. But it looks for the children of a new parent
-    /// only while that count is not 0, and this shows. The version of SQLite is fixed, and a test checks it.
     pub(super) fn has_broken_key(&self) -> rusqlite::Result<bool> {
-        if !self.schema.get().defers {
-            return Ok(false);
-        }
+        Ok(self.schema.get().defers && self.counts_broken_key()?)
+    }
+
+    /// Only unsafe code can read SQLite's count of broken keys. But it looks for the children of a new parent
+    /// only while that count is not 0, and this shows. The version of SQLite is fixed, and a test checks it.
+    pub(super) fn counts_broken_key(&self) -> rusqlite::Result<bool> {
         let mut insert = self.own("INSERT INTO temp.outrigger_parent VALUES (1)")?;
         insert.execute([])?;
         let has_looked = insert.reset_status(StatementStatus::FullscanStep) > 0;

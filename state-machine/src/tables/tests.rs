@@ -1,6 +1,9 @@
 //! The arguments of each call list what the program asks for.
 
 mod damage_tests;
+mod editing;
+mod importing;
+mod merging;
 mod migrating;
 mod ordinary;
 mod running_once;

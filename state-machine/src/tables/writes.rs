@@ -6,12 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use prost::{Message, Oneof};
+use protocol::internal::edits::Edit;
 use protocol::level::Level;
 use rusqlite::types::{Value, ValueRef};
 use serde::Deserialize;
 use serde_json::json;
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::guard::Guard;
 use super::values;
@@ -75,6 +77,9 @@ pub(super) struct Statement {
     pub(super) last_rowid: i64,
     #[prost(uint64, tag = 8)]
     pub(super) changes: u64,
+    /// An [edit](super::edits) that the node has run. `sql` then only describes it, and `outcome` is a checksum of its result.
+    #[prost(bytes = "bytes", optional, tag = 9)]
+    pub(super) edit: Option<Bytes>,
 }
 
 /// What `last_insert_rowid()` and `changes()` return.
@@ -196,6 +201,7 @@ impl Journal {
             caller,
             last_rowid: counters.last_rowid,
             changes: counters.changes,
+            edit: None,
         });
     }
 
@@ -209,6 +215,30 @@ impl Journal {
             outcome: changes,
             ..Statement::default()
         });
+    }
+
+    /// Notes an edit, which has just run under this guard.
+    pub(super) fn note_edit(
+        &mut self,
+        edit: &Edit,
+        result: &str,
+        guard: &Guard,
+        tables: Vec<String>,
+    ) {
+        self.tables_of_run.extend(tables);
+        self.push(Statement {
+            sql: format!("-- {}", edit.words()),
+            outcome: xxh3_64(result.as_bytes()),
+            key: drawn_key(guard),
+            caller: guard.caller.clone(),
+            edit: Some(edit.encode()),
+            ..Statement::default()
+        });
+    }
+
+    /// Those that the present run can have changed.
+    pub(super) fn tables_of_run(&self) -> Vec<String> {
+        self.tables_of_run.iter().cloned().collect()
     }
 
     fn push(&mut self, statement: Statement) {

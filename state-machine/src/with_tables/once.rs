@@ -1,12 +1,15 @@
 //! The leader's program runs an entry, and the tables of each node repeat what it wrote.
 
+use std::io;
 use std::time::Duration;
 
 use protocol::internal::orders::{Ran, Repeated, Repetition, Setback};
+use protocol::large_file;
 use protocol::machine::failure::ENDED;
 use protocol::machine::versions::Version;
 
 use super::WithTables;
+use crate::files::DAMAGED;
 use crate::machine::{Entry, MachineError};
 use crate::program::{Launcher, not_running};
 use crate::runs_once::RunsOnce;
@@ -45,6 +48,17 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
     fn repeat(&mut self, repetition: &Repetition) -> Result<Repeated, MachineError> {
         self.tables.convert_if_due()?;
         tables::repeat(&mut self.tables, repetition)
+    }
+
+    fn purge(&mut self) -> Result<io::Result<()>, MachineError> {
+        match large_file::remove_all(&self.program.directory().join(DAMAGED)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Ok(Err(error)),
+            Ok(()) | Err(_) => self.tables.purge(),
+        }
+    }
+
+    fn is_purged(&self) -> bool {
+        self.tables.is_purged()
     }
 
     fn go_back(&mut self, version: Version, reason: &str) {

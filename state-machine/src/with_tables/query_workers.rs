@@ -125,6 +125,10 @@ fn work<L: Launcher>(shared: &Shared, number: usize, directory: &Path, open: &Op
             drop(queue);
             process = None;
             queue = locked(&shared.queue);
+        } else if waited.timed_out()
+            && let Some((_, reader)) = &mut process
+        {
+            reader.disconnect();
         }
     }
     drop(queue);

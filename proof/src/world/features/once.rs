@@ -113,7 +113,7 @@ impl World {
                     last.writes = "no writes".into();
                 }
             }
-            Order::Level(_) => {}
+            Order::Level(_) | Order::Purge(_) => {}
             Order::GoBack(_) | Order::KeepTables(_) => {
                 panic!("no migration fails, and each program starts")
             }
@@ -125,7 +125,7 @@ impl World {
             Ok(Some(answer)) => {
                 match &answer {
                     Answer::Ran(ran) if ran.setback.is_some() => self.coverage.count(SETBACKS),
-                    Answer::Ran(_) => {}
+                    Answer::Ran(_) | Answer::NotPurged(_) => {}
                     Answer::Repeated(_) => self.check_state(slot, place),
                 }
                 LinkEvent::Answer(ticket.1, answer)

@@ -76,6 +76,14 @@ impl RunsOnce for AnyMachine {
         self.0.runs_once().expect("it has tables").repeat(repetition)
     }
 
+    fn purge(&mut self) -> Result<std::io::Result<()>, MachineError> {
+        self.0.runs_once().expect("it has tables").purge()
+    }
+
+    fn is_purged(&self) -> bool {
+        false
+    }
+
     fn go_back(&mut self, _: Version, _: &str) {}
 }
 

@@ -4,8 +4,10 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use protocol::client::SubmitError;
 use protocol::client::operation::OperationError;
+use protocol::client::{Outcome, SubmitError};
+use protocol::internal::edits::Edited;
+use protocol::machine::tables::Refusal;
 
 use super::ClientServer;
 use super::requests::without_session;
@@ -31,7 +33,7 @@ impl ClientServer {
         due: Instant,
         kind: Kind,
         command: Bytes,
-    ) -> Result<(Index, protocol::client::Outcome), OperationError> {
+    ) -> Result<(Index, Outcome), OperationError> {
         match self.submit_locally(due, kind, without_session(command)).await {
             Ok(applied) => Ok(applied),
             Err(StageError::NotLeader { leader }) => Err(self.not_leader(leader)),
@@ -44,5 +46,32 @@ impl ClientServer {
 
     pub(crate) fn not_leader(&self, leader: Option<NodeId>) -> OperationError {
         OperationError::NotLeader { hint: self.hint(leader) }
+    }
+}
+
+/// Writes an edit, and waits for its result.
+pub(crate) async fn write_edit(server: &ClientServer, due: Instant, edit: Bytes) -> Edited {
+    let (index, outcome) = match server
+        .submit_locally(due, Kind::Event, without_session(edit))
+        .await
+    {
+        Ok(applied) => applied,
+        Err(StageError::Final(SubmitError::Refused { reason })) => return Edited::Refused(reason),
+        Err(StageError::Final(error)) => return Edited::Undecided(error.to_string()),
+        Err(StageError::NotLeader { leader }) => {
+            return Edited::Undecided(server.not_leader(leader).to_string());
+        }
+        Err(StageError::NotReady) => return Edited::Undecided(OperationError::Busy.to_string()),
+    };
+    match (outcome, server.core_status().await) {
+        (Outcome::Done(result), Some(status))
+            if let Ok(result) = serde_json::from_slice(&result) =>
+        {
+            Edited::Done { result, entry: index.0, committed: status.commit_index.0 }
+        }
+        (Outcome::Refused(reason), _) if let Some(it) = Refusal::parse(&reason) => {
+            Edited::Refused(it.detail)
+        }
+        _ => Edited::Undecided(format!("the result of entry {index} is not known")),
     }
 }

@@ -25,6 +25,7 @@ use tarpc::context::Context;
 use tokio::sync::SemaphorePermit;
 use tokio::time::timeout_at;
 
+pub(crate) use self::entries::write_edit;
 use crate::api::handles::Handles;
 use crate::api::identity::Identity;
 use crate::consensus::Status;

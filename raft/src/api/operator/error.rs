@@ -54,6 +54,8 @@ pub(crate) enum CallError {
     #[error(transparent)]
     Timers(#[from] super::timers::Declined),
     #[error(transparent)]
+    Data(#[from] super::data::Declined),
+    #[error(transparent)]
     Operation(#[from] OperationError),
     #[error(transparent)]
     Log(#[from] WatchError),

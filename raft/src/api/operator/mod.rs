@@ -7,12 +7,14 @@
 //! | `operations`, `audit` | transfers, leaves, snapshots and quarantines; their lines in the log |
 //! | `access` | revocations and rights; the entries that record who has asked for an operation |
 //! | `timers` | the timers and the failed work of a program |
+//! | `data` | edits of a program's tables, and the part of this node in a purge |
 //! | `backups`, `archive` | what `outrigger save` needs |
 
 mod access;
 mod archive;
 mod audit;
 mod backups;
+mod data;
 mod error;
 mod monitor;
 mod operations;

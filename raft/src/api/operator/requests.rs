@@ -7,6 +7,7 @@ use protocol::client::operator::{Described, OperatorService, Plea, Request};
 use protocol::client::{MAX_COMMAND_BYTES, Outcome};
 use protocol::compat::Worded;
 use protocol::etcd::inquiry::{HISTORY_MIB, Retention};
+use protocol::internal::edits::{self, Edit};
 use protocol::level::{self, RETENTION};
 use protocol::machine::KV_TYPE;
 use protocol::machine::agenda::Event;
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 use tarpc::context::Context;
 
 use super::error::CallError;
-use super::{OperatorServer, audit};
+use super::{OperatorServer, audit, data};
 use crate::api::calls::answer_deadline;
 use crate::api::store::{Source, StoreClient};
 use crate::command::Kind;
@@ -102,6 +103,11 @@ impl OperatorServer {
             }
             Request::History { limit_mib } => json!(self.operate_history(due, limit_mib).await?),
             Request::Rollout => json!(self.rollout_obstacle().await?),
+            Request::Edit { edit } => json!(data::edit(self, due, &edit).await?),
+            Request::PurgeState { entry } => json!(data::purge_state(self, due, entry).await?),
+            Request::PurgeLog { entry, waits_for_archives } => {
+                json!(data::purge_log(self, due, entry, waits_for_archives).await?)
+            }
             _ => return Err(CallError::Refused(UNKNOWN.to_owned())),
         })
     }
@@ -126,9 +132,15 @@ impl OperatorServer {
         if !self.shared.machine.borrow().can.has_tables {
             return refuse("only a program with tables can be changed with SQL");
         }
-        let mut event = Event::default();
-        event.sql = Some(statement.clone());
-        let event = event.encode();
+        // The first entry of a new cluster runs the migrations, which may need its level.
+        self.server.wait_for_level(due, |level| level >= edits::LEVEL).await;
+        let event = if self.shared.commits.borrow().level >= edits::LEVEL {
+            Edit::Sql { script: statement.clone(), is_dry: false }.encode()
+        } else {
+            let mut event = Event::default();
+            event.sql = Some(statement.clone());
+            event.encode()
+        };
         if event.len() > MAX_COMMAND_BYTES {
             return refuse("the statement has more than 1 MiB");
         }

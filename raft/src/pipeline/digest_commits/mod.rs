@@ -508,6 +508,8 @@ impl DigestCommits {
         self.health.has_answered = true;
         let repeated = match answer {
             Answer::Repeated(repeated) => repeated,
+            // The pipeline sends no such order.
+            Answer::NotPurged(_) => return,
             Answer::Ran(ran) => {
                 let timeout_ticks = self.health.timeout_ticks();
                 return self.once.runner.answered(&self.sessions, ran, self.now, timeout_ticks);

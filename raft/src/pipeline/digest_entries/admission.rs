@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use protocol::client::SubmitError;
 use protocol::compat::Capabilities;
+use protocol::internal::edits::Edit;
 use protocol::level::PAUSES;
 
 use super::{Content, DigestEntries, MAX_WAITING_CALLERS, Signed, Submission};
@@ -26,6 +27,10 @@ impl DigestEntries {
         let command_id = CommandId::new(session, sequence).filter(|_| kind == Kind::Apply);
         let ticket = self.commands_waiting.issue();
         let waiting = Waiting { reply, expires, ticket, command_id, checksum: checksum(&body) };
+        let lack = self.controllers.quota.refusal.as_ref();
+        if let Some(reason) = lack.filter(|_| kind == Kind::Event && Edit::needs_room(&body)) {
+            return waiting.answer(Err(SubmitError::no_room(reason).into()));
+        }
         let time_ms = match self.stamp((kind == Kind::Apply).then_some(&body)) {
             Ok(time_ms) => time_ms,
             Err(refusal) => return waiting.answer(Err(refusal)),

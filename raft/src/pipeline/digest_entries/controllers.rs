@@ -65,6 +65,10 @@ impl DigestEntries {
                     sessions.resolution().map(|_| self.commits.switching.only_repeats(sessions)),
                 );
             }
+            ExtraEvent::ForgetResults(entry, reply) => {
+                self.commits.sessions.forget_results_up_to(entry);
+                _ = reply.send(());
+            }
             ExtraEvent::AskSwitch(reply) => _ = reply.send(self.commits.passable_switch()),
             ExtraEvent::SwitchNoted(passed) => self.commits.note_passed(passed),
             ExtraEvent::Plea(node, plea) => {

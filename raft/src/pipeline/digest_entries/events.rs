@@ -270,6 +270,8 @@ pub enum ExtraEvent {
     /// Gets what the log has decided about clients, and whether this node leads and knows all of it.
     #[doc(hidden)]
     Access(Reply<(Arc<Access>, bool)>),
+    /// The sessions drop the results that they keep for the entries up to this one.
+    ForgetResults(Index, Reply<()>),
     /// Removes a node that does not answer. Repeat it until the node is out.
     #[non_exhaustive]
     Remove {

@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use prost::Message as _;
 use protocol::client::SubmitError;
 use protocol::compat::{Capabilities, MachineRequest, Worded};
+use protocol::internal::orders::{Answer, Order, Piece};
 use protocol::machine::agenda::Agenda;
 use protocol::machine::calls::Call;
 use protocol::machine::surroundings::Surroundings;
@@ -14,6 +16,7 @@ use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::{
     CommandResult, Info, StateMachineServiceClient, Validate, ValidationResult,
 };
+use protocol::wire::MAX_DEADLINE;
 
 use crate::consensus::Index;
 use crate::deadline;
@@ -112,6 +115,28 @@ impl KnownMachine {
             CommandResult::Refused(why) => Err(String::from_utf8_lossy(&why).into_owned()),
             CommandResult::Skipped => Err(invalid()),
         })
+    }
+
+    /// Lets its tables write a new file, or only asks whether they still have it. Returns why they are not purged.
+    pub(crate) async fn purge(&self, writes: bool) -> Option<String> {
+        let Some((client, boot)) = &self.connection else {
+            return Some("the state machine is not attached".to_owned());
+        };
+        let request = MachineRequest::Call(Call::Order(Piece::of(
+            &Order::Purge(writes).into_bytes(),
+            0,
+            *boot,
+        )))
+        .into_query();
+        let answer = match client.query(deadline(MAX_DEADLINE), request).await {
+            Ok(Ok(CommandResult::Done(piece))) => Piece::decode(piece).ok().map(|it| it.bytes),
+            Ok(_) | Err(_) => None,
+        };
+        match answer.as_ref().and_then(|it| Answer::from_bytes(it.clone())) {
+            Some(Answer::NotPurged(why)) => Some(why),
+            _ if answer.is_some_and(|it| it.is_empty()) => None,
+            Some(_) | None => Some("its state machine has ended, or does not answer".to_owned()),
+        }
     }
 
     /// Lets the state machine check a command.

@@ -128,6 +128,23 @@ impl Store {
         self.discard(&self.part_path());
     }
 
+    /// For a purge: deletes all but the newest snapshot, the damaged ones, and a part that is not being received.
+    pub(crate) fn keep_only_newest(&self) -> Result<(), SnapshotError> {
+        let mut state = self.state();
+        let too_many = state.snapshots.len().saturating_sub(1);
+        state.snapshots.drain(..too_many);
+        let (newest, is_receiving) =
+            (state.snapshots.first().map(|it| it.meta.last.index), state.is_receiving);
+        drop(state);
+        for name in self.disk.list(&self.dir).during("list", &self.dir)? {
+            let is_old = names::last_of(&name).is_some_and(|it| Some(it.index) < newest);
+            if is_old || names::set_aside_at(&name).is_some() || name == PART && !is_receiving {
+                self.remove(&name)?;
+            }
+        }
+        Ok(self.disk.sync_dir(&self.dir).during("sync", &self.dir)?)
+    }
+
     /// Returns the session table of a snapshot, as given to [`Store::take`].
     ///
     /// # Errors

@@ -1,0 +1,59 @@
+//! `outrigger import`: fills empty tables from files.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Result, anyhow};
+use clap::Args;
+use state_machine::internal::{Choices, Files, Rehearsal};
+
+use super::editor::{Editor, Progress, select};
+use crate::commands::{eprint_line, print_line, runtime};
+use crate::save::SourceArgs;
+use crate::save::export::read_cluster;
+use crate::sweeper;
+
+const TABLES: &str = "SELECT it.sql FROM sqlite_schema it JOIN pragma_table_list list USING (name) WHERE it.type = 'table' \
+                      AND list.schema = 'main' AND list.type <> 'shadow' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB 'outrigger_*'";
+
+/// Arguments of `outrigger import`.
+#[derive(Args, Debug)]
+pub(crate) struct ImportRows {
+    /// A SQLite file, a dump, CSV files that are named after their tables, or a directory of those. A single - reads
+    /// standard input
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Try the import on a temporary copy of the tables, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    choices: Choices,
+    #[command(flatten)]
+    cluster: SourceArgs,
+}
+
+pub(crate) fn import(
+    ImportRows { files, dry_run, choices, cluster }: &ImportRows,
+) -> Result<ExitCode> {
+    let (source, work) = (cluster.find()?, sweeper::private_directory("import")?);
+    let creates: Vec<[String; 1]> =
+        runtime()?.block_on(async { select(&source.client(), TABLES).await })?;
+    let files = Files::open(files, creates.as_flattened(), choices, work.path());
+    let files = files.map_err(|error| anyhow!("nothing was written: {error}"))?;
+    files.notes.iter().for_each(|it| eprint_line(&format!("note: {it}")));
+    let rows = files.parts().map(|it| it.1).sum();
+    let tables: Vec<_> =
+        files.parts().map(|(part, rows)| format!("  {}: {rows}", part.table)).collect();
+    let summary = if *dry_run {
+        let body = work.path().join("body");
+        read_cluster(cluster, &body)?;
+        let (mut copy, mut progress) = (Rehearsal::open(&body)?, Progress::new(rows));
+        let tried = files.send(&mut |step, count| copy.take(step).map(|()| progress.show(count)));
+        tried.map_err(|error| anyhow!("the import would fail: {error}"))?;
+        format!("Nothing was changed. Rows that would be imported: {rows}")
+    } else {
+        let done = Editor::new(&source).import(rows, move |sink| files.send(sink))?;
+        format!("Success! Rows imported at entry {}: {rows}", done.entry)
+    };
+    print_line(&format!("{summary}\n{}", tables.join("\n")))
+}

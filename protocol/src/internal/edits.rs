@@ -1,0 +1,230 @@
+//! An *edit* is what an operator does to the tables of a program: a script of SQL, a step of an import, or a step of a purge.
+//!
+//! An edit is the body of an event, so only the leader runs it, and it has a result and writes like a command. Its first
+//! byte is 0, with which no JSON begins, and the rest is postcard. The log keeps these bytes, so a variant never changes.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::level::Level;
+
+/// The cluster writes edits from this level on.
+pub const LEVEL: Level = 11;
+/// Most bytes of rows in one step of an import. Commands wait while the tables take a step.
+pub const SLICE_BYTES: usize = 512 << 10;
+const FIRST_BYTE: u8 = 0;
+
+/// What an operator does to the tables.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Edit {
+    /// Runs statements as one transaction. The result has `rows`, `columns` and `changes`.
+    Sql {
+        /// One statement, or several.
+        script: String,
+        /// Whether all is undone at the end. The result then also names the `tables` that it can change.
+        is_dry: bool,
+    },
+    /// Takes a step of an import. A step that comes again changes nothing, so its sender may repeat it.
+    Import {
+        /// A random number, the same for all steps.
+        id: i64,
+        /// Counts the steps from 0.
+        number: u32,
+        /// What it does.
+        step: Step,
+    },
+    /// Replaces some stored answers by hashes. The result is the `rest` for the next step, or null after the last one.
+    Purge {
+        /// The first and the last row of the idempotency keys that are left. `None` begins with all keys.
+        rest: Option<(i64, i64)>,
+    },
+}
+
+/// A step of an import. Its rows wait in tables of the node, and the last step lets all of them become visible.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Step {
+    /// Makes the tables in which the rows wait.
+    Begin(Plan),
+    /// The beginning of the next `Rows`, which are too long for one entry.
+    Piece(Bytes),
+    /// Adds rows. Only the tables can read them.
+    Rows {
+        /// Their place in [`Plan::parts`].
+        part: u32,
+        /// The encoded rows.
+        rows: Bytes,
+    },
+    /// The result is a list of [`Tally`].
+    Finish,
+    /// Drops the rows that wait.
+    Abandon,
+}
+
+/// Which rows come, and what becomes of them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Plan {
+    /// For a merge, a parent comes before the rows that refer to it.
+    pub parts: Vec<Part>,
+    /// `None` fills empty tables.
+    pub merge: Option<Merge>,
+}
+
+/// How `bring-back` writes rows beside those that are there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Merge {
+    /// Whether a row replaces another one with its key.
+    pub overwrites: bool,
+    /// Whether the triggers of the tables fire.
+    pub fires_triggers: bool,
+}
+
+/// Rows for one table, from one source.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Part {
+    /// As the schema spells it.
+    pub table: String,
+    /// Of each row. `_rowid_` can be among them.
+    pub columns: Vec<String>,
+    /// Stands before the number of a row in an error, such as `orders.csv, line`.
+    pub origin: String,
+    /// How far AUTOINCREMENT had counted in the source.
+    pub counter: Option<i64>,
+    /// For a merge: the rows only give a foreign key its value back, where `ON DELETE SET NULL` has removed it.
+    pub relinks: bool,
+}
+
+/// What has become of the rows of a [`Part`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Tally {
+    /// Rows that were added.
+    pub added: u64,
+    /// Rows that have replaced the row with their key.
+    pub replaced: u64,
+    /// Rows that were there already.
+    pub equal: u64,
+    /// Rows whose key has another row.
+    pub differing: Keys,
+    /// Rows that a constraint or a trigger has refused.
+    pub refused: Keys,
+    /// Rows that refer to a row that is not back.
+    pub orphans: Keys,
+    /// Why the first refused row was refused.
+    pub refusal: Option<String>,
+}
+
+/// The keys of some rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Keys {
+    /// The number of rows.
+    pub count: u64,
+    /// Their keys as SQL, with `7..9` for a run of integers.
+    pub named: Vec<String>,
+    /// The rows for which the list has no room.
+    pub unnamed: u64,
+}
+
+/// The answer of a node to an edit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Edited {
+    /// It is applied.
+    Done {
+        /// What the tables have answered.
+        result: serde_json::Value,
+        /// Its entry.
+        entry: u64,
+        /// The log has the results of this entry and of all earlier ones up to here.
+        committed: u64,
+    },
+    /// It has changed nothing, for this reason.
+    Refused(String),
+    /// It may be applied, or another try may succeed.
+    Undecided(String),
+}
+
+/// What a node has done for a purge.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Purged {
+    /// The archives that the node has heard of.
+    pub archives: Vec<String>,
+}
+
+impl Edit {
+    /// Returns the body of its event.
+    pub fn encode(&self) -> Bytes {
+        postcard::to_extend(self, vec![FIRST_BYTE]).expect("memory can be written").into()
+    }
+
+    /// Returns `None` for any other event.
+    pub fn decode(event: &[u8]) -> Option<Self> {
+        postcard::from_bytes(event.strip_prefix(&[FIRST_BYTE])?).ok()
+    }
+
+    /// Whether a full disk or quota refuses this event. An operator's SQL passes, because it may free the room.
+    pub fn needs_room(event: &[u8]) -> bool {
+        matches!(
+            Self::decode(event),
+            Some(Self::Import { step: Step::Begin(_) | Step::Piece(_) | Step::Rows { .. }, .. })
+        )
+    }
+
+    /// Returns what `outrigger log` shows.
+    pub fn words(&self) -> String {
+        match self {
+            Self::Sql { script, is_dry: false } => format!("an operator runs: {script}"),
+            Self::Sql { script, is_dry: true } => format!("an operator tries and undoes: {script}"),
+            Self::Purge { .. } => "an operator purges the stored answers".to_owned(),
+            Self::Import { step: Step::Begin(Plan { parts, merge }), .. } => {
+                let tables: Vec<_> = parts.iter().map(|it| it.table.as_str()).collect();
+                let verb = if merge.is_some() { "bring back" } else { "import" };
+                format!("an operator begins to {verb} rows of {}", tables.join(", "))
+            }
+            Self::Import { step: Step::Piece(bytes) | Step::Rows { rows: bytes, .. }, .. } => {
+                format!("an operator sends {} bytes of rows", bytes.len())
+            }
+            Self::Import { step: Step::Finish, .. } => {
+                "an operator writes the rows that were sent".to_owned()
+            }
+            Self::Import { step: Step::Abandon, .. } => {
+                "an operator drops the rows that were sent".to_owned()
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hex::to_hex;
+
+    /// Logs contain these bytes. Never change them.
+    #[test]
+    fn edits_keep_their_bytes() {
+        let part = Part {
+            table: "t".into(),
+            columns: vec!["c".into()],
+            origin: "o".into(),
+            counter: Some(2),
+            relinks: true,
+        };
+        let merge = Some(Merge { overwrites: true, fires_triggers: false });
+        let import = |step| Edit::Import { id: 3, number: 4, step };
+        for (edit, bytes) in [
+            (Edit::Sql { script: "s".into(), is_dry: true }, "0000017301"),
+            (
+                import(Step::Begin(Plan { parts: vec![part], merge })),
+                "0001060400010174010163016f010401010100",
+            ),
+            (import(Step::Piece("p".into())), "00010604010170"),
+            (import(Step::Rows { part: 5, rows: "r".into() }), "0001060402050172"),
+            (import(Step::Finish), "0001060403"),
+            (import(Step::Abandon), "0001060404"),
+            (Edit::Purge { rest: Some((1, 2)) }, "0002010204"),
+        ] {
+            assert_eq!(to_hex(&edit.encode()), bytes);
+            assert_eq!(Edit::decode(&edit.encode()), Some(edit));
+        }
+        assert_eq!(Edit::decode(b"{}"), None);
+    }
+}

@@ -1,0 +1,131 @@
+//! What the schema says about one table: its columns, its key, and its foreign keys.
+
+use rusqlite::{Connection, OptionalExtension, Result};
+
+use super::super::guard::is_reserved;
+use super::super::sql::quoted;
+use super::super::tokens::code;
+
+pub(in crate::tables) const ROWID: &str = "_rowid_";
+
+pub(in crate::tables) struct Shape {
+    /// As the schema spells it.
+    pub(in crate::tables) name: String,
+    /// The statement that has made it.
+    pub(in crate::tables) create: String,
+    pub(in crate::tables) is_search: bool,
+    /// Whether it has rowids that no column shows.
+    pub(in crate::tables) hides_rowid: bool,
+    /// Those that a statement can write.
+    pub(in crate::tables) columns: Vec<Column>,
+    /// The generated columns.
+    pub(in crate::tables) computed: Vec<String>,
+    /// The primary key, or else [`ROWID`].
+    pub(in crate::tables) key: Vec<String>,
+}
+
+pub(in crate::tables) struct Column {
+    pub(in crate::tables) name: String,
+    /// In upper case.
+    pub(in crate::tables) declared: String,
+    pub(in crate::tables) is_required: bool,
+}
+
+/// A foreign key.
+pub(in crate::tables) struct Link {
+    pub(in crate::tables) id: i64,
+    pub(in crate::tables) parent: String,
+    pub(in crate::tables) from: Vec<String>,
+    pub(in crate::tables) to: Vec<String>,
+    pub(in crate::tables) on_delete: String,
+}
+
+/// Returns the names in double quotes, with commas between them.
+pub(in crate::tables) fn listed(names: &[String]) -> String {
+    names.iter().map(|it| quoted(it)).collect::<Vec<_>>().join(", ")
+}
+
+pub(in crate::tables) fn position(names: &[String], name: &str) -> Option<usize> {
+    names.iter().position(|it| it.eq_ignore_ascii_case(name))
+}
+
+/// Returns the tables and searches of the program, in the order of their names.
+pub(in crate::tables) fn names(db: &Connection) -> Result<Vec<String>> {
+    let select = "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type IN ('table', 'virtual') \
+                  AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY name";
+    let all: Vec<String> =
+        db.prepare(select)?.query_map([], |row| row.get(0))?.collect::<Result<_>>()?;
+    Ok(all.into_iter().filter(|it| !is_reserved(it)).collect())
+}
+
+impl Shape {
+    /// Returns `None` unless the program has such a table or search.
+    pub(in crate::tables) fn of(db: &Connection, name: &str) -> Result<Option<Self>> {
+        let select = "SELECT it.name, it.type = 'virtual', it.wr, s.sql FROM pragma_table_list(?) it JOIN main.sqlite_schema s \
+                      ON s.name = it.name AND s.type = 'table' WHERE it.schema = 'main' AND it.type IN ('table', 'virtual')";
+        let found =
+            db.query_one(select, [name], |row| <(String, bool, bool, String)>::try_from(row));
+        let is_of_program =
+            |it: &(String, _, _, _)| !is_reserved(&it.0) && !it.0.starts_with("sqlite_");
+        let Some((name, is_search, lacks_rowid, create)) = found.optional()?.filter(is_of_program)
+        else {
+            return Ok(None);
+        };
+        let select = "SELECT name, upper(type), \"notnull\", pk, hidden FROM pragma_table_xinfo(?, 'main') WHERE hidden <> 1";
+        let (mut columns, mut computed, mut key) = (Vec::new(), Vec::new(), Vec::new());
+        for column in db.prepare(select)?.query_map([&name], |row| row.try_into())? {
+            let (name, declared, is_required, place, hidden): (String, _, _, u32, u32) = column?;
+            key.extend((place > 0).then(|| (place, name.clone())));
+            if hidden == 0 {
+                columns.push(Column { name, declared, is_required });
+            } else {
+                computed.push(name);
+            }
+        }
+        key.sort();
+        let has_index = "SELECT 1 FROM pragma_index_list(?, 'main') WHERE origin = 'pk'";
+        let hides_rowid =
+            !lacks_rowid && (key.is_empty() || db.prepare(has_index)?.exists([&name])?);
+        let mut key: Vec<_> = key.into_iter().map(|(_, name)| name).collect();
+        key.extend(key.is_empty().then(|| ROWID.to_owned()));
+        Ok(Some(Self { name, create, is_search, hides_rowid, columns, computed, key }))
+    }
+
+    pub(in crate::tables) fn column_names(&self) -> Vec<String> {
+        self.columns.iter().map(|it| it.name.clone()).collect()
+    }
+
+    /// Returns the collation by which a unique index compares a column, as a foreign key that refers to it does.
+    pub(in crate::tables) fn collation(&self, db: &Connection, column: &str) -> Result<String> {
+        let select = "SELECT it.coll FROM pragma_index_list(?, 'main') list, pragma_index_xinfo(list.name, 'main') it \
+                      WHERE list.\"unique\" AND it.key AND it.name = ? COLLATE NOCASE ORDER BY list.origin = 'c', list.name";
+        let found =
+            db.query_row(select, [&self.name, column], |row| row.get::<_, String>(0)).optional()?;
+        Ok(quoted(found.as_deref().unwrap_or("BINARY")))
+    }
+
+    /// Whether SQLite gives the id of a deleted row to a new one.
+    pub(in crate::tables) fn reuses_ids(&self) -> bool {
+        let is_id = |it: &Column| self.key == [&*it.name] && it.declared == "INTEGER";
+        !self.hides_rowid
+            && self.columns.iter().any(is_id)
+            && !code(&self.create).any(|it| it.is(&["AUTOINCREMENT", "WITHOUT"]))
+    }
+
+    pub(in crate::tables) fn links(&self, db: &Connection) -> Result<Vec<Link>> {
+        let select = "SELECT id, \"table\", \"from\", \"to\", on_delete FROM pragma_foreign_key_list(?, 'main') ORDER BY id, seq";
+        let mut links: Vec<Link> = Vec::new();
+        for column in db.prepare(select)?.query_map([&self.name], |row| row.try_into())? {
+            let (id, parent, from, to, on_delete): (_, _, String, Option<String>, _) = column?;
+            let new = || Link { id, parent, from: Vec::new(), to: Vec::new(), on_delete };
+            let mut link = links.pop_if(|it| it.id == id).unwrap_or_else(new);
+            link.from.push(from);
+            link.to.extend(to);
+            links.push(link);
+        }
+        for link in links.iter_mut().filter(|it| it.to.is_empty()) {
+            link.to = Self::of(db, &link.parent)?.map(|it| it.key).unwrap_or_default();
+        }
+        Ok(links)
+    }
+}

@@ -1,0 +1,400 @@
+//! Turns the cells of CSV into values, by the declared type of their column.
+//!
+//! Spreadsheets write numbers and dates as their country does. A cell such as `1.234` or `01/02/2024` is read as other
+//! cells of its file prove, or as a flag says. Otherwise it is an error, because a guess would store a wrong value in silence.
+
+use std::borrow::Cow;
+
+use clap::ValueEnum;
+use rusqlite::types::ValueRef;
+
+/// What stands between the whole part of a number and its fraction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum DecimalMark {
+    /// 1,234.56
+    Point,
+    /// 1.234,56
+    Comma,
+}
+
+/// How dates are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum DateOrder {
+    /// 31/12/2024
+    Dmy,
+    /// 12/31/2024
+    Mdy,
+    /// Store them as they are written
+    Text,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Integer,
+    Number,
+    /// A text with the collation `decimal`.
+    Decimal,
+    Date,
+    Bytes,
+    Text,
+    /// It has no type, so it would keep a number as a text.
+    Any,
+}
+
+impl Kind {
+    /// Follows the rules by which SQLite finds the affinity of a type.
+    pub(super) fn of(declared: &str, is_decimal: bool) -> Self {
+        let has = |words: &[&str]| words.iter().any(|it| declared.contains(it));
+        match () {
+            () if is_decimal => Self::Decimal,
+            () if has(&["POINT", "INTERVAL"]) => Self::Text,
+            () if has(&["INT", "BOOL"]) => Self::Integer,
+            () if has(&["CHAR", "CLOB", "TEXT"]) => Self::Text,
+            () if has(&["BLOB"]) => Self::Bytes,
+            () if has(&["DATE", "TIMESTAMP"]) => Self::Date,
+            () if has(&["REAL", "FLOA", "DOUB", "NUM", "DEC", "MONEY"]) => Self::Number,
+            () if ["", "ANY"].contains(&declared) => Self::Any,
+            () => Self::Text,
+        }
+    }
+}
+
+/// What the cells of one column have shown.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Reading {
+    pub(super) kind: Kind,
+    pub(super) mark: Option<DecimalMark>,
+    pub(super) order: Option<DateOrder>,
+    /// For a column of text: whether it has anything but dates with the day or the month first.
+    has_other_text: bool,
+}
+
+/// Why a cell has no value.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Unclear {
+    #[error("can mean two numbers. Add --decimal point or --decimal comma")]
+    Mark,
+    #[error(
+        "is no number, or has another decimal mark than its file. Correct the cell, delete the line if it is no row, or add --null WORD for a word that means NULL"
+    )]
+    NoNumber,
+    #[error(
+        "is no integer of 64 bits. If it has a separator of thousands, add --decimal point or --decimal comma"
+    )]
+    NoInteger,
+    #[error("can mean two dates. Add --dates dmy or --dates mdy")]
+    Order,
+    #[error(
+        "looks like a date, but its column is text. Add --dates dmy or --dates mdy to store YYYY-MM-DD, or --dates text to keep it"
+    )]
+    DateInText,
+    #[error(
+        "is no date, or has another order than its file. Save it as YYYY-MM-DD with four digits for the year, or add --dates text to keep it"
+    )]
+    NoDate,
+    #[error(r"is no blob. Write \x and then two hexadecimal digits for each byte")]
+    NoBytes,
+}
+
+/// A value that may borrow from its cell.
+#[derive(Debug, PartialEq)]
+pub(super) enum Cell<'a> {
+    Plain(ValueRef<'a>),
+    Text(String),
+    Bytes(bytes::Bytes),
+}
+
+impl Cell<'_> {
+    pub(super) fn value(&self) -> ValueRef<'_> {
+        match self {
+            Self::Plain(it) => *it,
+            Self::Text(it) => it.as_str().into(),
+            Self::Bytes(it) => ValueRef::Blob(it),
+        }
+    }
+}
+
+fn are_digits(text: &str) -> bool {
+    text.bytes().all(|it| it.is_ascii_digit())
+}
+
+/// Returns the number as SQL writes it, if it can have this mark.
+fn number(cell: &str, mark: DecimalMark) -> Option<Cow<'_, str>> {
+    let (point, other) = if mark == DecimalMark::Point { ('.', ',') } else { (',', '.') };
+    let unsigned = cell.strip_prefix(['-', '+', '\u{2212}']).unwrap_or(cell);
+    let (digits, exponent) = unsigned.split_at(unsigned.find(['e', 'E']).unwrap_or(unsigned.len()));
+    let (whole, fraction) = digits.split_once(point).unwrap_or((digits, ""));
+    let mut groups = whole.split([other, ' ', '\u{a0}', '\u{202f}', '\'', '\u{2019}']);
+    let first = groups.next()?;
+    let is_grouped = first.len() < whole.len();
+    let is_valid = are_digits(first)
+        && are_digits(fraction)
+        && whole.len() + fraction.len() > 0
+        && (exponent.is_empty() || exponent[1..].parse::<i16>().is_ok())
+        && (!is_grouped || (1..=3).contains(&first.len()) && !first.starts_with('0'))
+        && groups.all(|it| it.len() == 3 && are_digits(it));
+    if !is_valid || !is_grouped && cell.is_ascii() && !cell.contains(',') {
+        return is_valid.then_some(cell.into());
+    }
+    let sign = if unsigned.len() < cell.len() && !cell.starts_with('+') { "-" } else { "" };
+    let whole: String = whole.chars().filter(char::is_ascii_digit).collect();
+    Some(
+        format!("{sign}{whole}{}{fraction}{exponent}", if fraction.is_empty() { "" } else { "." })
+            .into(),
+    )
+}
+
+/// Returns the three numbers of a date, what stands between them, and the rest.
+fn date_parts(cell: &str) -> Option<([&str; 3], char, &str)> {
+    cell.starts_with(|it: char| it.is_ascii_digit()).then_some(())?;
+    let (date, rest) = cell.split_at(cell.find([' ', 'T', ',']).unwrap_or(cell.len()));
+    let between = date.chars().find(|it| !it.is_ascii_digit()).filter(|it| "/.-".contains(*it))?;
+    let mut parts = date.splitn(3, between);
+    let parts = [parts.next()?, parts.next()?, parts.next()?];
+    parts
+        .iter()
+        .all(|it| (1..=4).contains(&it.len()) && are_digits(it))
+        .then_some((parts, between, rest))
+}
+
+/// Returns ` HH:MM:SS` for a time such as `1:05 PM`.
+fn time(rest: &str) -> Option<String> {
+    let rest = rest.trim_start_matches([' ', 'T', ',']).to_ascii_uppercase();
+    if rest.is_empty() {
+        return Some(rest);
+    }
+    let half = [("AM", 0), ("PM", 12)]
+        .into_iter()
+        .find_map(|(end, hours)| Some((rest.strip_suffix(end)?, hours)));
+    let (hour, rest) = half.map_or(&*rest, |it| it.0).trim_end().split_once(':')?;
+    let hour: u8 = hour.parse().ok()?;
+    let hour = half
+        .map_or(Some(hour), |(_, hours)| (1..=12).contains(&hour).then_some(hour % 12 + hours))?;
+    let time = format!("{hour:02}:{rest}{}", if rest.contains(':') { "" } else { ":00" });
+    let is_plain = time.bytes().all(|it| it.is_ascii_digit() || b":.".contains(&it));
+    (is_plain && time.parse::<jiff::civil::Time>().is_ok()).then(|| format!(" {time}"))
+}
+
+/// Returns the date as SQL writes it, if it can have this order. No country writes points with the month first.
+fn date(cell: &str, order: DateOrder) -> Option<String> {
+    let (year, month, day, rest) = match date_parts(cell)? {
+        ([year, month, day], _, rest) if year.len() == 4 => (year, month, day, rest),
+        ([day, month, year], _, rest) if order == DateOrder::Dmy => (year, month, day, rest),
+        ([month, day, year], '/' | '-', rest) => (year, month, day, rest),
+        _ => return None,
+    };
+    let year = Some(year).filter(|it| it.len() == 4)?.parse().ok()?;
+    let date = jiff::civil::Date::new(year, month.parse().ok()?, day.parse().ok()?).ok()?;
+    Some(format!("{date}{}", time(rest)?))
+}
+
+fn is_iso(cell: &str) -> bool {
+    date_parts(cell).is_some_and(|(parts, between, rest)| {
+        parts.map(str::len) == [4, 2, 2]
+            && between == '-'
+            && (rest.is_empty() || rest.find(':') == Some(3) && !rest.ends_with(['M', 'm']))
+    })
+}
+
+/// Returns the only one of two readings that fits.
+fn proven<T: Copy>(both: [T; 2], fits: impl Fn(T) -> bool) -> Option<T> {
+    match both.map(fits) {
+        [true, false] => Some(both[0]),
+        [false, true] => Some(both[1]),
+        _ => None,
+    }
+}
+
+const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
+const ORDERS: [DateOrder; 2] = [DateOrder::Dmy, DateOrder::Mdy];
+
+impl Reading {
+    pub(super) fn new(kind: Kind) -> Self {
+        Self { kind, mark: None, order: None, has_other_text: false }
+    }
+
+    /// Looks at a cell that is not empty, before any cell is read.
+    pub(super) fn learn(&mut self, cell: &str) {
+        let cell = cell.trim();
+        match self.kind {
+            Kind::Integer | Kind::Number | Kind::Decimal
+                if self.mark.is_none() && !are_digits(cell) =>
+            {
+                self.mark = proven(MARKS, |it| number(cell, it).is_some());
+            }
+            Kind::Date if self.order.is_none() && !is_iso(cell) => {
+                self.order = proven(ORDERS, |it| date(cell, it).is_some());
+            }
+            Kind::Text | Kind::Any if !self.has_other_text => {
+                self.has_other_text =
+                    is_iso(cell) || ORDERS.iter().all(|it| date(cell, *it).is_none());
+            }
+            Kind::Integer
+            | Kind::Number
+            | Kind::Decimal
+            | Kind::Date
+            | Kind::Bytes
+            | Kind::Text
+            | Kind::Any => {}
+        }
+    }
+
+    /// Reads a cell that is not empty. In a file with commas between its cells, a point is taken for the decimal mark,
+    /// except in a column of integers.
+    pub(super) fn read(self, cell: &str, has_commas: bool) -> Result<Cell<'_>, Unclear> {
+        let (plain, trimmed) = (|it| Ok(Cell::Plain(it)), cell.trim());
+        let number = || match (self.mark, MARKS.map(|it| number(trimmed, it))) {
+            (Some(mark), [point, comma]) => {
+                if mark == DecimalMark::Point { point } else { comma }.ok_or(Unclear::NoNumber)
+            }
+            (None, [Some(point), Some(comma)])
+                if point != comma
+                    && (!has_commas || cell.contains(',') || self.kind == Kind::Integer) =>
+            {
+                Err(Unclear::Mark)
+            }
+            (None, [point, comma]) => point.or(comma).ok_or(Unclear::NoNumber),
+        };
+        match self.kind {
+            Kind::Integer | Kind::Number if let Ok(it) = trimmed.parse() => {
+                plain(ValueRef::Integer(it))
+            }
+            Kind::Integer
+                if let Some(it) =
+                    ["false", "true"].iter().position(|it| trimmed.eq_ignore_ascii_case(it)) =>
+            {
+                plain(ValueRef::Integer((it == 1).into()))
+            }
+            Kind::Integer => {
+                let number = number()?;
+                let whole = number
+                    .split_once('.')
+                    .filter(|it| it.1.bytes().all(|it| it == b'0'))
+                    .map_or(&*number, |it| it.0);
+                plain(ValueRef::Integer(whole.parse().or(Err(Unclear::NoInteger))?))
+            }
+            Kind::Number if ["Infinity", "-Infinity"].contains(&trimmed) => {
+                plain(ValueRef::Real(trimmed.parse().or(Err(Unclear::NoNumber))?))
+            }
+            Kind::Number => plain(ValueRef::Real(number()?.parse().or(Err(Unclear::NoNumber))?)),
+            Kind::Decimal => Ok(Cell::Text(number()?.into_owned())),
+            Kind::Bytes | Kind::Any
+                if let Some(bytes) =
+                    trimmed.strip_prefix(r"\x").and_then(protocol::hex::from_hex) =>
+            {
+                Ok(Cell::Bytes(bytes))
+            }
+            Kind::Bytes => Err(Unclear::NoBytes),
+            Kind::Date if self.order != Some(DateOrder::Text) => self.read_date(trimmed),
+            Kind::Text | Kind::Any
+                if !self.has_other_text && self.order != Some(DateOrder::Text) =>
+            {
+                Ok(Cell::Text(
+                    date(trimmed, self.order.ok_or(Unclear::DateInText)?).ok_or(Unclear::NoDate)?,
+                ))
+            }
+            Kind::Any
+                if let Some(it) = cell.parse().ok().filter(|it: &i64| it.to_string() == cell) =>
+            {
+                plain(ValueRef::Integer(it))
+            }
+            Kind::Any
+                if let Some(it) = cell
+                    .parse()
+                    .ok()
+                    .filter(|it: &f64| it.is_finite() && format!("{it:?}") == cell) =>
+            {
+                plain(ValueRef::Real(it))
+            }
+            Kind::Date | Kind::Text | Kind::Any => {
+                plain(protocol::internal::without_guard(cell).into())
+            }
+        }
+    }
+
+    fn read_date(self, cell: &str) -> Result<Cell<'_>, Unclear> {
+        // Seconds since 1970, or a Julian day. A smaller number is a day as a spreadsheet counts it.
+        if is_iso(cell)
+            || cell.parse().is_ok_and(|it: f64| it.is_finite() && !(1.0..100_000.0).contains(&it))
+        {
+            return Ok(Cell::Plain(cell.into()));
+        }
+        match (self.order, ORDERS.map(|it| date(cell, it))) {
+            (Some(order), [dmy, mdy]) => {
+                if order == DateOrder::Dmy { dmy } else { mdy }.ok_or(Unclear::NoDate)
+            }
+            (None, [Some(dmy), Some(mdy)]) if dmy != mdy => Err(Unclear::Order),
+            (None, [dmy, mdy]) => dmy.or(mdy).ok_or(Unclear::NoDate),
+        }
+        .map(Cell::Text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reads the first of the cells of a column, in a file with semicolons.
+    fn first(kind: Kind, cells: &[&str]) -> Result<rusqlite::types::Value, Unclear> {
+        let mut reading = Reading::new(kind);
+        for cell in cells {
+            reading.learn(cell);
+        }
+        reading.read(cells[0], false).map(|it| it.value().try_into().unwrap())
+    }
+
+    #[test]
+    fn number_is_read_as_its_column_proves_and_never_guessed() {
+        for (cells, expected) in [
+            (&["1,5"][..], Ok("1.5")),
+            (&["-1.234,50"], Ok("-1234.50")),
+            (&["1'234.5"], Ok("1234.5")),
+            (&["\u{2212}1\u{202f}234"], Ok("-1234")),
+            (&["0.125"], Ok("0.125")),
+            (&["1.234", "0,5"], Ok("1234")),
+            (&["1,234", "0,5"], Ok("1.234")),
+            (&["1.234", "7"], Err(Unclear::Mark)),
+            (&["12,34,56"], Err(Unclear::NoNumber)),
+            (&["-"], Err(Unclear::NoNumber)),
+            (&["5 €"], Err(Unclear::NoNumber)),
+        ] {
+            assert_eq!(
+                first(Kind::Decimal, cells),
+                expected.map(|it| it.to_owned().into()),
+                "{cells:?}"
+            );
+        }
+        for (cell, expected) in [
+            ("5.0", Ok(5)),
+            (" TRUE ", Ok(1)),
+            ("1,234,567", Ok(1_234_567)),
+            ("1.23457E+11", Err(Unclear::NoInteger)),
+            ("9223372036854775808", Err(Unclear::NoInteger)),
+        ] {
+            assert_eq!(first(Kind::Integer, &[cell]), expected.map(|it: i64| it.into()), "{cell}");
+        }
+    }
+
+    #[test]
+    fn date_is_read_as_its_column_proves_and_never_guessed() {
+        for (cells, expected) in [
+            (&["2024-02-01T10:00:00+01:00"][..], Ok("2024-02-01T10:00:00+01:00")),
+            (&["1.2.2024"], Ok("2024-02-01")),
+            (&["2024/2/1 9:05"], Ok("2024-02-01 09:05:00")),
+            (&["1/2/2024 12:05:07 AM", "1/13/2024"], Ok("2024-01-02 00:05:07")),
+            (&["1/2/2024", "13/1/2024"], Ok("2024-02-01")),
+            (&["1/2/2024", "1/1/2024"], Err(Unclear::Order)),
+            (&["31.02.2024"], Err(Unclear::NoDate)),
+            (&["13/1/24"], Err(Unclear::NoDate)),
+            (&["45293"], Err(Unclear::NoDate)),
+        ] {
+            assert_eq!(
+                first(Kind::Date, cells),
+                expected.map(|it| it.to_owned().into()),
+                "{cells:?}"
+            );
+        }
+        assert_eq!(first(Kind::Text, &["13.1.2024"]), Err(Unclear::DateInText));
+        assert_eq!(first(Kind::Text, &["13.1.2024", "soon"]), Ok("13.1.2024".to_owned().into()));
+    }
+}

@@ -1,0 +1,192 @@
+//! Rows of a past moment come back beside later ones, through a leader and a copy.
+
+use std::path::Path;
+
+use protocol::internal::edits::{Merge, Tally};
+
+use super::editing::Pair;
+use super::*;
+use crate::tables::sources::Comeback;
+
+const SHOP: &str = "
+    CREATE TABLE customers (name TEXT PRIMARY KEY, last_order REFERENCES orders ON DELETE SET NULL);
+    CREATE TABLE orders (id INTEGER PRIMARY KEY, customer REFERENCES customers, code UNIQUE ON CONFLICT REPLACE, twin REFERENCES orders);
+    CREATE TABLE items (id INTEGER PRIMARY KEY AUTOINCREMENT, parent REFERENCES orders ON DELETE CASCADE);
+    CREATE TABLE parts (item REFERENCES items ON DELETE CASCADE, n, PRIMARY KEY (item, n)) WITHOUT ROWID;
+    CREATE VIRTUAL TABLE codes USING fts5(code, content = orders, content_rowid = id);
+    CREATE TABLE seen (id PRIMARY KEY);
+    CREATE TRIGGER learn AFTER INSERT ON orders BEGIN
+        INSERT INTO codes (rowid, code) VALUES (new.id, new.code); INSERT OR IGNORE INTO seen VALUES (new.id);
+    END;
+    CREATE TRIGGER forget AFTER DELETE ON orders BEGIN INSERT INTO codes (codes, rowid, code) VALUES ('delete', old.id, old.code); END;
+    INSERT INTO customers VALUES ('ann', 6), ('bob', NULL);
+    INSERT INTO orders VALUES (1, 'ann', 'a', NULL), (2, 'ann', 'b', NULL), (3, 'ann', 'c', NULL), (4, 'bob', 'd', NULL),
+        (5, 'ann', 'e', 6), (6, 'ann', 'f', 5), (7, 'ann', 'g', NULL);
+    INSERT INTO items SELECT id, id FROM orders;
+    INSERT INTO parts SELECT id, 1 FROM items;";
+const CAREFUL: Merge = Merge { overwrites: false, fires_triggers: true };
+
+fn choose(pair: &Pair, past: &Path, condition: &str, merge: Merge) -> Comeback {
+    let copy = past.with_extension("copy");
+    std::fs::copy(past, &copy).unwrap();
+    Comeback::choose((&copy, &pair.save("present")), "Orders", condition, merge, false).unwrap()
+}
+
+fn send(pair: &mut Pair, comeback: &Comeback) -> Vec<Tally> {
+    let mut result = Value::Null;
+    pair.import = (pair.import.0 + 1, 0);
+    comeback.send(&mut |step, _| pair.step(step).map(|it| result = it)).unwrap();
+    assert_eq!(pair.rows("PRAGMA foreign_key_check"), "[]");
+    serde_json::from_value(result).unwrap()
+}
+
+fn ids(pair: &Pair) -> String {
+    let of = |column, table| {
+        format!("(SELECT group_concat({column}, '' ORDER BY {column}) FROM {table})")
+    };
+    pair.rows(&format!(
+        "SELECT {}, {}, {}, {}",
+        of("code", "orders"),
+        of("parent", "items"),
+        of("item", "parts"),
+        of("last_order", "customers")
+    ))
+}
+
+#[test]
+fn deleted_rows_come_back_with_their_cascades_and_no_later_row_is_touched() {
+    let mut pair = Pair::with(SHOP);
+    let past = pair.save("past");
+    pair.write("DELETE FROM orders; DELETE FROM customers WHERE name = 'bob'; INSERT INTO orders (code) VALUES ('x'), ('y'); UPDATE orders SET code = code");
+    pair.write("INSERT INTO orders (id, code) VALUES (20, 'c')");
+    let comeback = choose(&pair, &past, "true", CAREFUL);
+    let orders = &comeback.tallies[0];
+    assert_eq!(
+        [&orders.differing, &orders.refused, &orders.orphans].map(|it| it.named.join(",")),
+        ["1..2", "3", "4"]
+    );
+    assert_eq!((orders.added, orders.differing.count), (3, 2));
+    assert_eq!(ids(&pair), r#"[["cxy",null,null,null]]"#, "so far it was only tried");
+
+    // The cluster decides again.
+    pair.write("INSERT INTO orders (id, code) VALUES (7, 'z')");
+    let written = send(&mut pair, &comeback);
+    drop(comeback);
+    assert_eq!((written[0].added, written[0].differing.named.join(",")), (2, "7".to_owned()));
+    assert_eq!(ids(&pair), r#"[["cefxyz","56","56","6"]]"#);
+    assert_eq!(pair.rows("SELECT rowid FROM codes('e')"), "[[5]]");
+    assert_eq!(
+        choose(&pair, &past, "id IN (5, 6)", CAREFUL).tallies,
+        [Tally { equal: 2, ..Tally::default() }]
+    );
+}
+
+#[test]
+fn changed_row_is_replaced_only_on_request_and_its_deleted_children_stay_away() {
+    let mut pair = Pair::with(SHOP);
+    let past = pair.save("past");
+    pair.write("UPDATE orders SET customer = NULL; DELETE FROM items WHERE id = 1");
+    let condition = "customer IN (SELECT customer FROM orders WHERE id = 1) -- in the past";
+    let comeback = choose(&pair, &past, condition, Merge { overwrites: true, ..CAREFUL });
+    assert_eq!(send(&mut pair, &comeback)[0].replaced, 6);
+    assert_eq!(pair.rows("SELECT id FROM orders WHERE customer IS NULL"), "[[4]]");
+    assert_eq!(ids(&pair), r#"[["abcdefg","234567","234567","6"]]"#);
+}
+
+#[test]
+fn rows_come_back_after_a_migration_and_without_triggers_the_search_is_rebuilt() {
+    let mut pair = Pair::with(SHOP);
+    let past = pair.save("past");
+    pair.leader
+        .tables
+        .serve(declaration(&[SHOP, "DROP TABLE parts; ALTER TABLE orders ADD state DEFAULT 'old'"]))
+        .unwrap();
+    pair.write("DELETE FROM orders; DELETE FROM seen");
+    let comeback = choose(&pair, &past, "id < 3", Merge { fires_triggers: false, ..CAREFUL });
+    send(&mut pair, &comeback);
+    let all = "SELECT state, (SELECT count(*) FROM items), (SELECT count(*) FROM seen) FROM orders WHERE id IN (SELECT rowid FROM codes('b'))";
+    assert_eq!(pair.rows(all), r#"[["old",2,0]]"#);
+    pair.write("INSERT INTO orders (code) VALUES ('new')");
+    assert_eq!(pair.rows("SELECT id FROM seen"), "[[3]]", "triggers fire again");
+}
+
+/// Deletes or changes rows, and brings back all rows of a table.
+fn undo(
+    schema: &str,
+    mistake: &str,
+    table: &str,
+    merge: Merge,
+    trusts_parents: bool,
+) -> (Pair, Comeback) {
+    let mut pair = Pair::with(schema);
+    let past = pair.save("past");
+    pair.write(mistake);
+    let comeback =
+        Comeback::choose((&past, &pair.save("present")), table, "true", merge, trusts_parents)
+            .unwrap();
+    send(&mut pair, &comeback);
+    (pair, comeback)
+}
+
+/// The cases from here on were found by a review.
+#[test]
+fn child_does_not_go_to_a_new_row_that_may_have_the_id_of_its_parent() {
+    let mistake = "UPDATE orders SET customer = NULL WHERE id = 2; DELETE FROM orders WHERE id = 7; DELETE FROM items; INSERT INTO orders (code) VALUES ('new')";
+    let (pair, comeback) = undo(SHOP, mistake, "items", CAREFUL, false);
+    assert_eq!(ids(&pair), r#"[["abcdefnew","123456","123456","6"]]"#);
+    assert!(
+        comeback.notes[0].contains("--same-parents") && comeback.tallies[0].orphans.named == ["7"]
+    );
+    assert!(ids(&undo(SHOP, mistake, "items", CAREFUL, true).0).contains("1234567"));
+}
+
+#[test]
+fn replaced_row_deletes_no_other_row_whatever_its_table_says() {
+    let mistake =
+        "UPDATE orders SET code = 'x' WHERE id = 1; INSERT INTO orders (code) VALUES ('a')";
+    let (pair, comeback) =
+        undo(SHOP, mistake, "orders", Merge { overwrites: true, ..CAREFUL }, false);
+    assert_eq!(
+        (comeback.tallies[0].refused.count, &*pair.rows("SELECT count(*) FROM orders")),
+        (1, "[[8]]")
+    );
+}
+
+#[test]
+fn child_finds_its_parent_by_the_collation_and_the_affinity_of_the_parent() {
+    let schema = "CREATE TABLE p (id INTEGER PRIMARY KEY, name TEXT UNIQUE COLLATE NOCASE); INSERT INTO p VALUES (1, 'ann');
+        CREATE TABLE c (name REFERENCES p (name) ON DELETE CASCADE, id TEXT REFERENCES p ON DELETE CASCADE);
+        INSERT INTO c VALUES ('ann', NULL), ('Ann', NULL), (NULL, 1)";
+    assert_eq!(
+        undo(schema, "DELETE FROM p", "p", CAREFUL, false).0.rows("SELECT count(*) FROM c"),
+        "[[3]]"
+    );
+}
+
+#[test]
+fn search_that_has_only_some_rows_is_not_rebuilt() {
+    let schema = "CREATE TABLE d (text); INSERT INTO d VALUES ('draft'), ('other'); CREATE VIRTUAL TABLE s USING fts5(text, content = d)";
+    let (pair, _) = undo(
+        schema,
+        "DELETE FROM d WHERE rowid = 2",
+        "d",
+        Merge { fires_triggers: false, ..CAREFUL },
+        false,
+    );
+    assert_eq!(pair.rows("SELECT count(*), (SELECT count(*) FROM s('draft')) FROM d"), "[[2,0]]");
+}
+
+/// With a search of all rows for each link of the chain, this would take a quarter of an hour.
+#[test]
+fn long_chain_whose_first_key_is_taken_stays_away() {
+    let schema = "CREATE TABLE chain (id INTEGER PRIMARY KEY, previous INTEGER REFERENCES chain, v); CREATE INDEX links ON chain (previous);
+        WITH n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n LIMIT 30000) INSERT INTO chain SELECT i, nullif(i - 1, 0), 0 FROM n";
+    let (_, comeback) = undo(
+        schema,
+        "DELETE FROM chain; INSERT INTO chain (v) VALUES (1)",
+        "chain",
+        CAREFUL,
+        false,
+    );
+    assert_eq!(comeback.tallies[0].orphans.named, ["2..30000"]);
+}
