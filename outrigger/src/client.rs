@@ -68,7 +68,7 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
         let file = file.display();
         eprint_line(&format!("warning: the node waits for the cluster key. {advice} {file}"));
     }
-    let has_credentials = has_credentials || key_file.as_deref().is_some_and(has_named_token);
+    let has_credentials = has_credentials || key_file.as_deref().and_then(named_token).is_some();
     let wants_key = !has_credentials && (data.is_some() || !is_set("OUTRIGGER_KEY_FILE"));
     if let Some(key_file) = key_file.filter(|_| wants_key) {
         cluster.extend(["--key-file".into(), key_file.into()]);
@@ -81,13 +81,13 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
     Ok(arguments)
 }
 
-/// Whether the environment has a token with a name, of the cluster with this key. Its limits and its name
+/// Returns the token of the environment, if it has a name and is of the cluster with this key. Its limits and its name
 /// must count.
-fn has_named_token(key_file: &Path) -> bool {
+pub(crate) fn named_token(key_file: &Path) -> Option<Token> {
     let token =
         environment::value("OUTRIGGER_TOKEN").and_then(|it| it.to_str()?.parse::<Token>().ok());
     let keys = KeyFile::new(key_file).read().ok().flatten();
-    token.zip(keys).is_some_and(|(token, keys)| token.name().is_some() && token.is_of(&keys))
+    token.filter(|token| token.name().is_some() && keys.is_some_and(|keys| token.is_of(&keys)))
 }
 
 /// Finds `--data DIR`, which `raft-client` does not know. Among the words of a value, it counts only

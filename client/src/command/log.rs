@@ -165,7 +165,9 @@ impl Log {
     ) -> Result<Report, CliError> {
         let cannot = || CliError::Log(anyhow!("raft-client reads no results. Use `outrigger log`"));
         let (read, mut unprinted) = (self.read_results.ok_or_else(cannot)?, None);
-        let mut each = |line: Line, run| {
+        let mut has_table = false;
+        let mut each = |line: Line, run: Option<Value>| {
+            has_table |= self.has_table(run.as_ref());
             if gap.take_if(|_| line.entry.time_ms > 0).is_some() {
                 self.warn_of_gap(line.entry.index, line.entry.time_ms);
             }
@@ -173,17 +175,26 @@ impl Log {
             unprinted.is_none()
         };
         read(source, &mut each).map_err(CliError::Log)?;
+        if let Some(table) = self.table.as_ref().filter(|_| !has_table) {
+            super::warn(&format!(
+                "no entry has written to a table {table}. `outrigger sql .tables` has the names"
+            ));
+        }
         Ok(unprinted.unwrap_or(Report::silent(0)))
+    }
+
+    /// Whether this run can have changed the table of --table. Without that flag, each entry is wanted.
+    fn has_table(&self, run: Option<&Value>) -> bool {
+        let written = run.and_then(|it| it["writes"]["tables"].as_array()).into_iter().flatten();
+        self.table.as_ref().is_none_or(|table| {
+            written.filter_map(Value::as_str).any(|it| it.eq_ignore_ascii_case(table))
+        })
     }
 
     /// Returns the entry if it cannot be printed.
     fn show(&self, line: &Line, run: Option<Value>, format: Format) -> Option<Report> {
         self.filter.selects(line).then_some(())?;
-        if let Some(table) = &self.table {
-            let mut written =
-                run.as_ref()?["writes"]["tables"].as_array()?.iter().filter_map(Value::as_str);
-            written.find(|it| it.eq_ignore_ascii_case(table))?;
-        }
+        self.has_table(run.as_ref()).then_some(())?;
         let report = run.map_or_else(|| Report::of_entry(line), |run| Report::of_run(line, run));
         io::stdout().lock().write_all(&report.text(format)).is_err().then_some(report)
     }

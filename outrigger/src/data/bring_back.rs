@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use anyhow::{Result, anyhow, ensure};
 use clap::Args;
 use protocol::client::log::Moment;
-use protocol::internal::edits::{Keys, Merge, Part, Tally};
+use protocol::internal::edits::{Keys, Merge, Part, Taken, Tally};
 use protocol::machine::failure::one_line;
 use state_machine::internal::Comeback;
 
@@ -19,9 +19,11 @@ use crate::{scratch, sweeper};
 
 /// A terminal shows so many keys of each kind.
 const SHOWN_KEYS: usize = 20;
+const DIFFERING: &str = "Left out with their children, because a new row has taken the key (add --new-ids), or the row has changed (add --overwrite)";
 
 /// The flags of `outrigger bring-back` that are only for tables.
 #[derive(Args, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct RowChoice {
     /// Only the rows for which this SQL was true at that moment [default: all rows]
     #[arg(long = "where", value_name = "CONDITION")]
@@ -35,6 +37,9 @@ pub(crate) struct RowChoice {
     /// Take a parent row that has changed for the same row, although a new row may have taken its id
     #[arg(long)]
     same_parents: bool,
+    /// Take each row that differs for a new row that has taken the id, and give the old row a new id. Do it only once
+    #[arg(long, conflicts_with = "overwrite")]
+    new_ids: bool,
 }
 
 pub(crate) fn bring_back(
@@ -44,7 +49,7 @@ pub(crate) fn bring_back(
     overwrites: bool,
     cluster: &SourceArgs,
 ) -> Result<ExitCode> {
-    let (source, work) = (cluster.find()?, sweeper::private_directory("bring-back")?);
+    let (source, work) = (cluster.find_as_caller()?, sweeper::private_directory("bring-back")?);
     // A wrong token or program must fail before the restore.
     let no_tables = |error| {
         anyhow!(
@@ -59,7 +64,12 @@ pub(crate) fn bring_back(
     print_line(&format!("Copying from {moment}."))?;
     ensure!(!(is_after_end && overwrites), scratch::AFTER_END);
     read_cluster(cluster, &present)?;
-    let merge = Merge { overwrites, fires_triggers: !choice.no_triggers };
+    let taken = match (overwrites, choice.new_ids) {
+        (true, _) => Taken::Overwrite,
+        (false, true) => Taken::Renumber,
+        (false, false) => Taken::Leave,
+    };
+    let merge = Merge { taken, fires_triggers: !choice.no_triggers };
     let comeback = Comeback::choose(
         (&past, &present),
         table,
@@ -73,9 +83,9 @@ pub(crate) fn bring_back(
         (comeback.parts().cloned().collect(), comeback.tallies.clone());
     ensure!(
         tallies.iter().any(|it| *it != Tally::default()),
-        "{table} had no such row at that moment. To see when rows were deleted: outrigger log --table {table}"
+        "{table} had no such row at that moment. Name the entry before the one that has deleted them; `outrigger log --table {table}` shows that, also with --archive DIR"
     );
-    let rows = tallies.iter().map(|it| it.added + it.replaced).sum();
+    let rows = tallies.iter().map(Tally::written).sum();
     if rows > 0 && !choice.dry_run {
         let done = Editor::new(&source).import(rows, move |sink| comeback.send(sink))?;
         tallies
@@ -94,11 +104,13 @@ pub(crate) fn bring_back(
 
 /// Adds what the cluster has done with the rows that were chosen.
 fn add(chosen: &mut Tally, written: Tally) {
-    (chosen.added, chosen.replaced, chosen.equal) =
-        (written.added, written.replaced, chosen.equal + written.equal);
-    chosen.refusal = chosen.refusal.take().or(written.refusal);
+    (chosen.added, chosen.replaced, chosen.renumbered) =
+        (written.added, written.replaced, written.renumbered);
+    (chosen.equal, chosen.refusal) =
+        (chosen.equal + written.equal, chosen.refusal.take().or(written.refusal));
     for (all, more) in [
         (&mut chosen.differing, written.differing),
+        (&mut chosen.incomplete, written.incomplete),
         (&mut chosen.refused, written.refused),
         (&mut chosen.orphans, written.orphans),
     ] {
@@ -108,35 +120,43 @@ fn add(chosen: &mut Tally, written: Tally) {
 }
 
 fn describe(part: &Part, tally: &Tally, is_dry: bool) -> Vec<String> {
+    let (table, back) = (&part.table, if is_dry { "that would come back" } else { "brought back" });
     if *tally == Tally::default() {
         return Vec::new();
-    }
-    let (mut lines, table) = (Vec::new(), &part.table);
-    let (back, replaced) = if is_dry {
-        ("that would come back", "Would be replaced")
-    } else {
-        ("brought back", "Replaced")
-    };
-    if part.relinks {
-        lines.push(format!(
+    } else if part.relinks {
+        return vec![format!(
             "{table}: references {back}, which ON DELETE SET NULL had removed: {}",
-            tally.replaced
-        ));
-    } else {
-        lines.push(format!("{table}: rows {back}: {}", tally.added));
-        let counts = [(replaced, tally.replaced), ("Already as they were", tally.equal)];
-        lines.extend(
-            counts.iter().filter(|it| it.1 > 0).map(|(what, count)| format!("  {what}: {count}")),
-        );
+            tally.replaced.count
+        )];
     }
+    let mut lines = vec![format!("{table}: rows {back}: {}", tally.added)];
+    let (old, new) = &tally.renumbered;
+    lines.extend((old.count > 0).then(|| {
+        format!(
+            "  Of these, with new ids: {}\n    old: {}\n    new: {}",
+            old.count,
+            listed(old),
+            listed(new)
+        )
+    }));
+    lines.extend((tally.equal > 0).then(|| format!("  Already as they were: {}", tally.equal)));
     let refused = format!(
         "Left out, because they are refused (the first: {})",
         tally.refusal.as_deref().unwrap_or_default()
     );
     for (what, keys) in [
         (
-            "Left out, because the row with this key has changed, or a new row has taken the key (--overwrite replaces it)",
-            &tally.differing,
+            if is_dry {
+                "Would be replaced, without their children"
+            } else {
+                "Replaced, without their children"
+            },
+            &tally.replaced,
+        ),
+        (DIFFERING, &tally.differing),
+        (
+            "Left out, because new rows have taken the ids of their children (add --new-ids)",
+            &tally.incomplete,
         ),
         (&refused, &tally.refused),
         ("Left out, because they refer to a row that is not back", &tally.orphans),

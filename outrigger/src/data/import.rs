@@ -35,7 +35,7 @@ pub(crate) struct ImportRows {
 pub(crate) fn import(
     ImportRows { files, dry_run, choices, cluster }: &ImportRows,
 ) -> Result<ExitCode> {
-    let (source, work) = (cluster.find()?, sweeper::private_directory("import")?);
+    let (source, work) = (cluster.find_as_caller()?, sweeper::private_directory("import")?);
     let creates: Vec<[String; 1]> =
         runtime()?.block_on(async { select(&source.client(), TABLES).await })?;
     let files = Files::open(files, creates.as_flattened(), choices, work.path());

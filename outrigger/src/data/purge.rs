@@ -69,7 +69,7 @@ impl Node {
 }
 
 pub(crate) fn purge(Purge { without_archive, cluster }: &Purge) -> Result<ExitCode> {
-    let source = cluster.find()?;
+    let source = cluster.find_as_caller()?;
     runtime()?.block_on(run(&source, !without_archive))
 }
 

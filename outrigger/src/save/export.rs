@@ -3,11 +3,11 @@
 //! Each source first gives a snapshot: a cluster takes one, a backup is one, and for an archive a scratch node takes one.
 
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
 use protocol::client::log::Moment;
 use protocol::client::overview::size_text;
@@ -44,6 +44,13 @@ pub(crate) struct Export {
 }
 
 pub(crate) fn run(Export { file, from, until, cluster }: &Export) -> Result<ExitCode> {
+    // The parser lets this pass beside a flag that conflicts with --from.
+    ensure!(until.is_none() || from.is_some(), usage("--until needs --from ARCHIVE"));
+    if file.extension().is_some_and(|it| it.eq_ignore_ascii_case("csv")) {
+        eprint_line(
+            "warning: an export is a SQLite file. For CSV, use `outrigger sql --format csv`",
+        );
+    }
     let failed = |error| anyhow!("cannot write {}: {error}", file.display());
     let mut output = Output::open(file).map_err(failed)?;
     let copy = output.new_copy().map_err(failed)?;
@@ -68,10 +75,18 @@ pub(crate) fn run(Export { file, from, until, cluster }: &Export) -> Result<Exit
 /// Writes the body of a snapshot with the state of a backup, or of a moment of an archive. Returns that moment
 /// in words, and whether the archive ends before it.
 pub(crate) fn read_past(from: &Path, until: Option<Moment>, body: &Path) -> Result<(String, bool)> {
+    let mut head = [0; 6];
     if Archive::is_at(from) {
         read_archive(from, until, body)
     } else if until.is_some() || from.is_dir() {
         bail!(usage(format!("{} is no archive of `outrigger save --archive`", from.display())));
+    } else if File::open(from).and_then(|mut it| it.read_exact(&mut head)).is_ok()
+        && head == *b"SQLite"
+    {
+        bail!(usage(format!(
+            "cannot read {}: it is a SQLite file, and no backup of `outrigger save`",
+            from.display()
+        )));
     } else {
         Ok((read_snapshot(from, body)?, false))
     }
@@ -79,7 +94,7 @@ pub(crate) fn read_past(from: &Path, until: Option<Moment>, body: &Path) -> Resu
 
 /// The same for the present state of a cluster.
 pub(crate) fn read_cluster(cluster: &SourceArgs, body: &Path) -> Result<String> {
-    let (source, copy) = (cluster.find()?, body.with_extension("snapshot"));
+    let (source, copy) = (cluster.find_as_caller()?, body.with_extension("snapshot"));
     // A snapshot of the store can take long, and would be of no use.
     let status = runtime()?.block_on(async { source.client().status().await });
     if status.is_ok_and(|it| it.machine_type == KV_TYPE) {

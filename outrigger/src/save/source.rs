@@ -19,6 +19,7 @@ use raft::snapshots::storage;
 use raft::wal::RealDisk;
 use raft_client::{Client, Credentials, Endpoint, KeyFile, MemberStatus, NodeStatus, Options};
 
+use crate::client::named_token;
 use crate::commands::{ClusterArgs, eprint_line, runtime, usage};
 use crate::control::{ControlError, Description, NodeDescription};
 use crate::maintenance::nodes::within;
@@ -65,6 +66,15 @@ pub(super) struct Snapshot {
 impl SourceArgs {
     pub(super) fn names_a_cluster(&self) -> bool {
         self.endpoints.is_some() || !self.cluster.as_flag().is_empty()
+    }
+
+    /// Like [`Self::find`], but a named token in the environment counts also for a cluster on this machine, as it does for a client.
+    pub(crate) fn find_as_caller(&self) -> Result<Source> {
+        let mut source = self.find()?;
+        if let Some(token) = source.local_node().and_then(|it| named_token(&it.key_file)) {
+            source.options.credentials = Some(Credentials::from_token(&token));
+        }
+        Ok(source)
     }
 
     pub(crate) fn find(&self) -> Result<Source> {

@@ -140,7 +140,7 @@ fn rows_come_back_from_a_backup_and_the_keys_that_were_taken_are_named() {
             ),
             (
                 "o bring-back backup orders",
-                "(--overwrite replaces it): 2\n    1..2\nitems: rows brought back: 1",
+                "(add --overwrite): 2\n    1..2\nitems: rows brought back: 1",
             ),
             (
                 "o sql 'SELECT group_concat(note), (SELECT parent FROM items) FROM orders' --format csv",
@@ -148,7 +148,17 @@ fn rows_come_back_from_a_backup_and_the_keys_that_were_taken_are_named() {
             ),
             (
                 "o bring-back backup orders --overwrite --where 'id <> 1'",
-                "Replaced: 1\n  Already as they were: 2",
+                "Already as they were: 2\n  Replaced, without their children: 1\n    2",
+            ),
+            ("o bring-back backup orders --new-ids", "with new ids: 1\n    old: 1\n    new: 5\n"),
+            ("o sql 'SELECT group_concat(parent) FROM items'", "4,5"),
+            ("o export old.db --until 5", "--until needs --from"),
+            ("o export old.db; o bring-back old.db orders", "it is a SQLite file, and no backup"),
+            ("o log --table ordres", "no entry has written to a table ordres"),
+            (
+                "export OUTRIGGER_TOKEN=$(o token write --name ann); echo id >in.csv; \\
+                 for it in purge 'export x' 'import in.csv --table orders' 'bring-back backup orders'; do o $it 2>&1; done | grep -c 'role admin'",
+                "4",
             ),
         ],
     );

@@ -72,10 +72,21 @@ pub struct Plan {
 /// How `bring-back` writes rows beside those that are there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Merge {
-    /// Whether a row replaces another one with its key.
-    pub overwrites: bool,
+    /// What becomes of a row whose key has another row.
+    pub taken: Taken,
     /// Whether the triggers of the tables fire.
     pub fires_triggers: bool,
+}
+
+/// What a [`Merge`] does with a row whose key has another row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Taken {
+    /// The row stays away.
+    Leave,
+    /// The row replaces the other one.
+    Overwrite,
+    /// The row gets a new id, if SQLite gives the ids of its table out again.
+    Renumber,
 }
 
 /// Rows for one table, from one source.
@@ -100,17 +111,28 @@ pub struct Tally {
     /// Rows that were added.
     pub added: u64,
     /// Rows that have replaced the row with their key.
-    pub replaced: u64,
+    pub replaced: Keys,
+    /// Of the added rows: those that have got a new id, and these ids in the same order.
+    pub renumbered: (Keys, Keys),
     /// Rows that were there already.
     pub equal: u64,
     /// Rows whose key has another row.
     pub differing: Keys,
     /// Rows that a constraint or a trigger has refused.
     pub refused: Keys,
+    /// Rows that would lack children, because new rows have taken the ids of these.
+    pub incomplete: Keys,
     /// Rows that refer to a row that is not back.
     pub orphans: Keys,
     /// Why the first refused row was refused.
     pub refusal: Option<String>,
+}
+
+impl Tally {
+    /// Returns how many rows were written.
+    pub fn written(&self) -> u64 {
+        self.added + self.replaced.count
+    }
 }
 
 /// The keys of some rows.
@@ -208,7 +230,7 @@ mod tests {
             counter: Some(2),
             relinks: true,
         };
-        let merge = Some(Merge { overwrites: true, fires_triggers: false });
+        let merge = Some(Merge { taken: Taken::Overwrite, fires_triggers: false });
         let import = |step| Edit::Import { id: 3, number: 4, step };
         for (edit, bytes) in [
             (Edit::Sql { script: "s".into(), is_dry: true }, "0000017301"),

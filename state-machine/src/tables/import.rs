@@ -10,6 +10,7 @@ mod filling;
 pub(super) mod merging;
 pub(super) mod rows;
 pub(super) mod shape;
+mod taken_ids;
 
 use protocol::internal::edits::{Plan, Step};
 use rusqlite::config::DbConfig;

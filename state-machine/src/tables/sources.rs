@@ -2,12 +2,13 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `files` | the files of `outrigger import`: their kinds, and the tables that they fill |
+//! | `files`, `choices` | the files of `outrigger import` and their kinds; the tables and columns that they fill |
 //! | `database`, `dump` | a file of SQLite; a dump, which first becomes such a file |
 //! | `csv`, `cells`, `text` | CSV as spreadsheets save it; its numbers and dates; its encoding |
 //! | `past` | the rows that `outrigger bring-back` takes from a past moment |
 
 mod cells;
+mod choices;
 mod csv;
 mod database;
 mod dump;
@@ -22,7 +23,8 @@ use std::{fmt, io};
 use protocol::internal::edits::{Edit, SLICE_BYTES, Step};
 use rusqlite::types::ValueRef;
 
-pub use self::files::{Choices, Files};
+pub use self::choices::Choices;
+pub use self::files::Files;
 pub use self::past::Comeback;
 use super::export::{ExportError, open_body};
 use super::import::rows;

@@ -11,9 +11,11 @@
 //! | `packages` | a copy with other rules is stopped and restored, and no answer changes |
 //! | `tables` | all copies have the same rows; a refused command leaves none; a timer fires once |
 //! | `once` | each run gives another result, but clients, rows and effects show only the one that the log has |
+//! | `imports` | in a third of those clusters: the rows of an import become visible once, and together |
 
 mod comparisons;
 mod exceptions;
+mod imports;
 mod leases;
 mod once;
 mod packages;
@@ -92,6 +94,7 @@ pub struct Features {
     leases: leases::Leases,
     packages: packages::Packages,
     pub once: once::Once,
+    imports: imports::Imports,
     rng: Rng,
 }
 
@@ -104,6 +107,7 @@ impl Features {
             leases: leases::Leases::default(),
             packages: packages::Packages::default(),
             once: once::Once::new(seed),
+            imports: imports::Imports::default(),
             rng: stream(seed, "features"),
         }
     }

@@ -23,6 +23,7 @@ use super::super::event::LinkEvent;
 use super::super::machine::{Ticket, is_bad_luck};
 use super::super::queue::{SECOND, Time};
 use super::Feature;
+use super::imports::{IMPORTED, REPEATED};
 
 const BEGUN: &str = "clusters in which results have begun under load";
 const VOID: &str = "results that do not count";
@@ -33,8 +34,19 @@ const QUARANTINED: &str = "commands that were quarantined before their result";
 const STRUCK: &str = "leaders that were struck between a run and its commit";
 const UNREPEATED: &str = "copies that could not repeat a result";
 const MAILS: &str = "effects of runs that count";
-pub(super) const COUNTERS: &[&str] =
-    &[BEGUN, VOID, LONG, SETBACKS, FAILED, QUARANTINED, STRUCK, UNREPEATED, MAILS];
+pub(super) const COUNTERS: &[&str] = &[
+    BEGUN,
+    VOID,
+    LONG,
+    SETBACKS,
+    FAILED,
+    QUARANTINED,
+    STRUCK,
+    UNREPEATED,
+    MAILS,
+    IMPORTED,
+    REPEATED,
+];
 
 pub struct Once {
     /// From this time on, a state machine that attaches knows the level.
@@ -45,12 +57,13 @@ pub struct Once {
     spoiled: Option<(usize, Time)>,
     /// The last entry that any copy has applied.
     applied: u64,
+    has_imports: bool,
 }
 
 impl Once {
     pub(super) fn new(seed: u64) -> Self {
         let upgrade_at = if seed.is_multiple_of(2) { 0 } else { (5 + seed % 10) * SECOND };
-        Self { upgrade_at, upgraded: 0, spoiled: None, applied: 0 }
+        Self { upgrade_at, upgraded: 0, spoiled: None, applied: 0, has_imports: seed % 3 == 2 }
     }
 }
 
@@ -73,6 +86,9 @@ impl World {
         if upgrade_at > 0 && self.now >= upgrade_at && upgraded < self.slots.len() {
             self.features.once.upgraded += 1;
             self.kill_machine(upgraded);
+        }
+        if self.features.once.has_imports {
+            self.exercise_imports();
         }
         if self.is_fault_due(2) {
             self.quarantine_newest();
@@ -259,7 +275,13 @@ impl World {
             let CommandResult::Done(result) = result else { return None };
             Some((entry, take_luck(&mut result.clone())))
         };
-        let counted: Vec<_> = results.all().filter_map(luck).collect();
+        let is_command = |(entry, _): &(u64, _)| {
+            self.invariants
+                .committed
+                .get(Index(*entry))
+                .is_some_and(|it| it.written.event.is_none())
+        };
+        let counted: Vec<_> = results.all().filter(is_command).filter_map(luck).collect();
         let slot = self.leader().expect("there is a leader");
         let rows = self.slots[slot].machine.as_ref().expect("its machine runs").lucks();
         let first_difference = counted.iter().zip(&rows).find(|(counted, row)| counted != row);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 
 use bytes::Bytes;
+use protocol::internal::edits::Edit;
 use protocol::machine::agenda::Event;
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
@@ -30,7 +31,7 @@ pub struct Written {
     pub switch: Option<(Version, Option<Index>)>,
     /// The time of a command; zero for other entries.
     pub time_ms: u64,
-    /// The event, if the entry has one.
+    /// The event, if the entry has one. That of an edit is empty.
     pub event: Option<Box<Event>>,
 }
 
@@ -79,7 +80,10 @@ impl Written {
             membership,
             switch: decoded.filter(|it| it.kind == Kind::Switch).map(Command::switch),
             time_ms: decoded.map_or(0, |it| it.time_ms),
-            event: event.map(|json| serde_json::from_slice(&json).expect("an event is JSON")),
+            event: event.map(|body| match Edit::decode(&body) {
+                Some(_) => Box::default(),
+                None => serde_json::from_slice(&body).expect("an event is JSON"),
+            }),
         }
     }
 }

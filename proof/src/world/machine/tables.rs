@@ -32,6 +32,7 @@ const MIGRATIONS: [&str; 3] = [
 /// Joins the first migration. The column `dice` must be equal on all copies.
 const OF_LUCK: &str = "; CREATE TABLE lucks (entry INTEGER PRIMARY KEY, luck INTEGER, dice INTEGER DEFAULT (random()));
                        CREATE TABLE tried (id INTEGER PRIMARY KEY, times INTEGER CHECK (times >= 0));
+                       CREATE TABLE imported (id INTEGER PRIMARY KEY, dice INTEGER UNIQUE DEFAULT (random()));
                        INSERT INTO tried VALUES (1, 0), (2, 0)";
 const DATABASE: &str = "tables/tables.sqlite";
 const WAL: &str = "tables/tables.sqlite-wal";
@@ -70,10 +71,11 @@ pub fn invocations(entries: &[Entry]) -> Vec<Entry> {
     entries.iter().map(wrap).collect()
 }
 
-/// Returns the answer of the store.
+/// Returns the answer of the store. The result of an edit stays as it is.
 pub fn unwrapped(result: CommandResult) -> CommandResult {
     let CommandResult::Done(json) = result else { return result };
-    CommandResult::Done(decoded(&serde_json::from_slice(&json).expect("a result is JSON")))
+    let value: Value = serde_json::from_slice(&json).expect("a result is JSON");
+    CommandResult::Done(if value.is_string() { decoded(&value) } else { json })
 }
 
 fn decoded(text: &Value) -> Bytes {

@@ -10,19 +10,21 @@ use std::time::{Duration, Instant};
 
 use protocol::client::MAX_COMMAND_BYTES;
 use protocol::client::archive::Base64;
+use protocol::client::operation::OperationError;
 use protocol::internal::edits::{Edit, Edited, LEVEL, Purged};
 use protocol::level::{self, Level};
 use protocol::task::spawn_blocking;
 use protocol::wall_clock_ms;
+use tokio::task::JoinError;
 use tokio::time::sleep;
 
 use super::OperatorServer;
-use super::error::CallError;
 use crate::api::calls::write_edit;
 use crate::consensus::Index;
 use crate::membership::start_over;
 use crate::pipeline::ask;
 use crate::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
+use crate::snapshots::storage::SnapshotError;
 
 const INTERVAL: Duration = Duration::from_millis(20);
 /// Longest wait for something that makes no progress.
@@ -54,6 +56,14 @@ pub(crate) enum Declined {
         "it leads, and keeps old entries for a node that is behind; see `outrigger status --all`"
     )]
     LogIsNeeded,
+    #[error("it is stopping")]
+    Stopping,
+    #[error(transparent)]
+    Operation(#[from] OperationError),
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    #[error(transparent)]
+    Panic(#[from] JoinError),
 }
 
 fn check(node: &OperatorServer) -> Result<(), Declined> {
@@ -66,7 +76,7 @@ pub(super) async fn edit(
     node: &OperatorServer,
     due: Instant,
     edit: &Base64,
-) -> Result<Edited, CallError> {
+) -> Result<Edited, Declined> {
     node.server.wait_for_level(due, |level| level >= LEVEL).await;
     check(node)?;
     let edit =
@@ -111,7 +121,7 @@ pub(super) async fn purge_state(
     node: &OperatorServer,
     due: Instant,
     entry: u64,
-) -> Result<(), CallError> {
+) -> Result<(), Declined> {
     let (shared, reports) = (&node.shared, &node.shared.reports);
     reports.purged_state.store(0, Ordering::Relaxed);
     wait_until_applied(node, due, entry).await?;
@@ -123,10 +133,10 @@ pub(super) async fn purge_state(
         .await?
         .map_err(Declined::Outdated)?;
     let forget = |reply| ExtraEvent::ForgetResults(Index(entry), reply);
-    ask(&shared.extra_events, forget).await.ok_or(CallError::Stopping)?;
+    ask(&shared.extra_events, forget).await.ok_or(Declined::Stopping)?;
     reports.activity.forget();
-    let log = reports.log.get().ok_or(CallError::Stopping)?;
-    let last = log.run(crate::wal::Wal::begin_clean_segment).await.ok_or(CallError::Stopping)?;
+    let log = reports.log.get().ok_or(Declined::Stopping)?;
+    let last = log.run(crate::wal::Wal::begin_clean_segment).await.ok_or(Declined::Stopping)?;
     reports.purged_state.store(last.0, Ordering::Relaxed);
     Ok(())
 }
@@ -136,7 +146,7 @@ pub(super) async fn purge_log(
     due: Instant,
     entry: u64,
     waits_for_archives: bool,
-) -> Result<Purged, CallError> {
+) -> Result<Purged, Declined> {
     let (shared, reports) = (&node.shared, &node.shared.reports);
     let last = Some(reports.purged_state.load(Ordering::Relaxed))
         .filter(|it| *it > 0)
@@ -158,10 +168,10 @@ pub(super) async fn purge_log(
     for event in
         [EntriesEvent::SnapshotTaken { meta, oldest }, EntriesEvent::CompactionIndex(oldest)]
     {
-        shared.inbox.send(event).await.map_err(|_closed| CallError::Stopping)?;
+        shared.inbox.send(event).await.map_err(|_closed| Declined::Stopping)?;
     }
-    let (log, since) = (reports.log.get().ok_or(CallError::Stopping)?, Instant::now());
-    while !log.run(|wal| Ok(wal.is_clean())).await.ok_or(CallError::Stopping)? {
+    let (log, since) = (reports.log.get().ok_or(Declined::Stopping)?, Instant::now());
+    while !log.run(|wal| Ok(wal.is_clean())).await.ok_or(Declined::Stopping)? {
         (since.elapsed() < PATIENCE).then_some(()).ok_or(Declined::LogIsNeeded)?;
         sleep(INTERVAL).await;
     }

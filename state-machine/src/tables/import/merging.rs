@@ -4,7 +4,7 @@
 //! Two states cannot tell a row that was changed from a new row that has taken its key. So a row that refers to such a row stays
 //! away, because it might become a part of somebody else's order.
 
-use protocol::internal::edits::{Keys, Merge, Part, Tally};
+use protocol::internal::edits::{Keys, Merge, Part, Taken, Tally};
 use rusqlite::config::DbConfig;
 use rusqlite::types::Value;
 
@@ -14,7 +14,7 @@ use super::super::sql::{CONSTRAINT, Failure, Sql, quoted, rejected};
 use super::super::tokens::code;
 use super::super::writes::Counters;
 use super::shape::{Link, Shape, listed, position};
-use super::{OfNode, STAGE, with_setting};
+use super::{OfNode, STAGE, taken_ids, with_setting};
 
 /// Most bytes of the keys that the result of all parts names.
 const NAMED_BYTES: usize = 512 << 10;
@@ -26,20 +26,21 @@ pub(in crate::tables) enum Fate {
     Equal,
     Differing,
     Refused,
+    Incomplete,
     Orphan,
 }
 
 /// A higher number in `fate` is an orphan that was just found, and counts its generation.
 const ORPHAN: u64 = Fate::Orphan as u64;
 
-/// A part, and the table in which its rows wait. That has the columns `c0`, `c1` and so on, and `fate`.
+/// A part, and the table in which its rows wait. That has the columns `c0`, `c1` and so on, `fate` and `old`.
 pub(in crate::tables) struct Staged {
     pub(in crate::tables) part: Part,
     pub(in crate::tables) stage: String,
     shape: Shape,
-    table: String,
+    pub(super) table: String,
     /// Places among the columns of the part.
-    key: Vec<usize>,
+    pub(super) key: Vec<usize>,
     pub(in crate::tables) links: Vec<Link>,
 }
 
@@ -52,7 +53,10 @@ pub(in crate::tables) fn cells(places: impl IntoIterator<Item = usize>) -> Strin
 }
 
 pub(in crate::tables) fn insert_of(number: usize, Part { columns, .. }: &Part) -> String {
-    format!("INSERT OR IGNORE INTO {STAGE}{number} VALUES ({}NULL)", "?, ".repeat(columns.len()))
+    format!(
+        "INSERT OR IGNORE INTO {STAGE}{number} VALUES ({}NULL, NULL)",
+        "?, ".repeat(columns.len())
+    )
 }
 
 pub(super) fn begin(sql: &Sql, parts: &[Part]) -> Result<(), Failure> {
@@ -62,7 +66,7 @@ pub(super) fn begin(sql: &Sql, parts: &[Part]) -> Result<(), Failure> {
 pub(super) fn finish(sql: &Sql, parts: &[Part], merge: Merge) -> Result<Vec<Tally>, Failure> {
     let all = (0..).zip(parts).map(|(number, part)| Staged::of(sql, number, part));
     let all = all.collect::<Result<Vec<_>, _>>()?;
-    all.iter().try_for_each(|it| it.classify(sql, merge, 0))?;
+    all.iter().try_for_each(|it| it.classify(sql, merge))?;
     write(sql, &all, merge)
 }
 
@@ -72,6 +76,10 @@ pub(in crate::tables) fn write(
     all: &[Staged],
     merge: Merge,
 ) -> Result<Vec<Tally>, Failure> {
+    if merge.taken == Taken::Renumber {
+        taken_ids::renumber(sql, all, merge)?;
+    }
+    taken_ids::hold_back_parents(sql, all)?;
     let mut refusals = vec![None; all.len()];
     let following = if merge.fires_triggers {
         Vec::new()
@@ -168,7 +176,8 @@ impl Staged {
         sql.guarded(Mode::Node, |db| {
             let all = part.columns.iter().enumerate().map(column).collect::<rusqlite::Result<Vec<_>>>()?.join(", ");
             db.execute_batch(&format!(
-                "CREATE TABLE {stage} ({all}, fate, UNIQUE ({key})); CREATE INDEX {stage}_new ON {stage} (fate) WHERE fate > {ORPHAN}"
+                "CREATE TABLE {stage} ({all}, fate, old INTEGER, UNIQUE ({key})); CREATE INDEX {stage}_new ON {stage} (fate) WHERE fate IS NULL; \
+                 CREATE INDEX {stage}_lost ON {stage} (fate) WHERE fate > {ORPHAN}"
             ))
         })
     }
@@ -176,6 +185,26 @@ impl Staged {
     /// Returns the places of these columns, if the part has them all.
     pub(in crate::tables) fn places(&self, names: &[String]) -> Option<Vec<usize>> {
         names.iter().map(|it| position(&self.part.columns, it)).collect()
+    }
+
+    /// Whether SQLite gives the ids of its table out again. An id that is also a foreign key follows its parent.
+    pub(in crate::tables) fn has_reused_ids(&self) -> bool {
+        let is_link = |it: &Link| self.places(&it.from).is_some_and(|from| from == self.key);
+        !self.part.relinks && self.shape.reuses_ids() && !self.links.iter().any(is_link)
+    }
+
+    /// Returns the parts to which the chosen foreign keys refer, each with the places of the key here and there.
+    pub(super) fn parents<'a>(
+        &'a self,
+        all: &'a [Self],
+        is_chosen: fn(&Link) -> bool,
+    ) -> impl Iterator<Item = (&'a Self, Vec<usize>, Vec<usize>)> {
+        self.links.iter().filter(move |it| is_chosen(it)).filter_map(|link| {
+            let parent = all
+                .iter()
+                .find(|it| !it.part.relinks && it.part.table.eq_ignore_ascii_case(&link.parent))?;
+            Some((parent, self.places(&link.from)?, parent.places(&link.to)?))
+        })
     }
 
     fn column(&self, place: usize) -> String {
@@ -186,13 +215,8 @@ impl Staged {
         (0..self.part.columns.len()).filter(|it| !self.key.contains(it))
     }
 
-    /// Compares the rows after this rowid with those of the table.
-    pub(in crate::tables) fn classify(
-        &self,
-        sql: &Sql,
-        merge: Merge,
-        after: i64,
-    ) -> Result<(), Failure> {
+    /// Compares the rows that have no fate yet with those of the table.
+    pub(in crate::tables) fn classify(&self, sql: &Sql, merge: Merge) -> Result<(), Failure> {
         let Self { stage, table, .. } = self;
         let has_key =
             self.key.iter().map(|it| format!("now.{} IS {stage}.c{it}", self.column(*it)));
@@ -200,7 +224,8 @@ impl Staged {
         let (there, otherwise, absent) = if self.part.relinks {
             (Fate::Replacing, Fate::Equal, Fate::Equal)
         } else {
-            let otherwise = if merge.overwrites { Fate::Replacing } else { Fate::Differing };
+            let otherwise =
+                if merge.taken == Taken::Overwrite { Fate::Replacing } else { Fate::Differing };
             (Fate::Equal, otherwise, Fate::Missing)
         };
         let test = |it| match self.column(it) {
@@ -213,10 +238,10 @@ impl Staged {
             " ",
         );
         let update = format!(
-            "UPDATE {stage} SET fate = coalesce((SELECT CASE WHEN false THEN 0 {all} ELSE {} END FROM {table} AS now WHERE {has_key}), {}) WHERE rowid > ?",
+            "UPDATE {stage} SET fate = coalesce((SELECT CASE WHEN false THEN 0 {all} ELSE {} END FROM {table} AS now WHERE {has_key}), {}) WHERE fate IS NULL",
             there as u8, absent as u8
         );
-        sql.guarded(Mode::Node, |db| db.prepare_cached(&update)?.execute([after])).map(drop)
+        sql.guarded(Mode::Node, |db| db.prepare_cached(&update)?.execute([])).map(drop)
     }
 
     /// Gives this fate to the rows that refer to a row that is not back, and returns their number. After the first generation,
@@ -340,25 +365,41 @@ impl Staged {
             sql.db.prepare(&format!("SELECT count(*) FROM {} WHERE fate = ?", self.stage))?;
         let mut count =
             |fate: Fate| count.query_one([fate as u8], |row| row.get(0)).map(i64::cast_unsigned);
+        let key: Vec<_> = self.key.iter().map(|it| format!("c{it}")).collect();
+        let mut keys = |columns: &[String], fate: Fate, more| {
+            self.keys(sql, columns, &format!("fate = {} {more}", fate as u8), room)
+        };
         Ok(Tally {
             added: count(Fate::Missing)?,
-            replaced: count(Fate::Replacing)?,
             equal: count(Fate::Equal)?,
-            differing: self.keys(sql, Fate::Differing, room)?,
-            refused: self.keys(sql, Fate::Refused, room)?,
-            orphans: self.keys(sql, Fate::Orphan, room)?,
+            differing: keys(&key, Fate::Differing, "")?,
+            incomplete: keys(&key, Fate::Incomplete, "")?,
+            refused: keys(&key, Fate::Refused, "")?,
+            orphans: keys(&key, Fate::Orphan, "")?,
+            renumbered: (
+                keys(&["old".to_owned()], Fate::Missing, "AND old NOT NULL")?,
+                keys(&key, Fate::Missing, "AND old NOT NULL")?,
+            ),
+            replaced: keys(&key, Fate::Replacing, "")?,
             refusal,
         })
     }
 
-    fn keys(&self, sql: &Sql, fate: Fate, room: &mut usize) -> rusqlite::Result<Keys> {
-        let text = joined(self.key.iter().map(|it| format!("quote(c{it})")), " || ', ' || ");
+    /// Lists the values that these columns have in the rows for which the condition holds, in the order of their keys.
+    fn keys(
+        &self,
+        sql: &Sql,
+        columns: &[String],
+        condition: &str,
+        room: &mut usize,
+    ) -> rusqlite::Result<Keys> {
+        let text = joined(columns.iter().map(|it| format!("quote({it})")), " || ', ' || ");
         let (stage, order) = (&self.stage, cells(self.key.iter().copied()));
         let mut select = sql
             .db
-            .prepare(&format!("SELECT {text} FROM {stage} WHERE fate = ? ORDER BY {order}"))?;
+            .prepare(&format!("SELECT {text} FROM {stage} WHERE {condition} ORDER BY {order}"))?;
         let (mut keys, mut run) = (Keys::default(), None::<(i64, i64)>);
-        let mut rows = select.query([fate as u8])?;
+        let mut rows = select.query([])?;
         while let Some(row) = rows.next()? {
             let text = String::from_utf8_lossy(row.get_ref(0)?.as_bytes()?);
             let number = text.parse::<i64>().ok();

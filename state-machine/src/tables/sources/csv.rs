@@ -13,7 +13,7 @@ use super::super::import::shape::Shape;
 use super::super::sql::quoted;
 use super::super::values::MAX_VALUE_BYTES;
 use super::cells::{Kind, Reading};
-use super::files::{Choices, is_same_name};
+use super::choices::{Choices, is_same_name};
 use super::text::Text;
 use super::{Slicer, SourceError, fault, unreadable};
 

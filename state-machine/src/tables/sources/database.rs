@@ -10,7 +10,7 @@ use super::super::import::shape::{self, ROWID, Shape, listed};
 use super::super::searches::{Content, content_of};
 use super::super::sql::{is_damage, quoted};
 use super::super::tokens::has_word;
-use super::files::{Choices, find_table};
+use super::choices::{Choices, find_table};
 use super::{Slicer, SourceError, fault};
 
 /// Other tools list their migrations there.

@@ -5,15 +5,14 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use clap::Args;
 use protocol::internal::edits::{Part, Plan, Step};
 use rusqlite::Connection;
 
 use super::super::functions;
-use super::super::import::shape::{self, Column, Shape, position};
+use super::super::import::shape::{self, Shape};
 use super::super::searches::{Content, content_of};
 use super::super::tokens::has_word;
-use super::cells::{DateOrder, DecimalMark};
+use super::choices::{Choices, find_table};
 use super::csv::Csv;
 use super::database::Database;
 use super::text::Text;
@@ -27,74 +26,6 @@ const PACKED: [(&[u8], &str); 4] = [
     (b"\x1f\x8b", "this file is compressed. Unpack it first"),
     (b"\x28\xb5\x2f\xfd", "this file is compressed. Unpack it first"),
 ];
-
-/// The flags of `outrigger import` that say how its files are read.
-#[derive(Args, Clone, Debug, Default)]
-pub struct Choices {
-    /// The table that CSV fills [default: the name of the file]. Of a SQLite file or a dump, only this table
-    #[arg(long, value_name = "NAME")]
-    pub(super) table: Option<String>,
-    /// Tables or columns of the files to leave out, such as sessions,orders.note
-    #[arg(long, value_name = "LIST", value_delimiter = ',')]
-    pub(super) without: Vec<String>,
-    /// For CSV: the decimal mark [default: as the cells prove]
-    #[arg(long, value_name = "MARK")]
-    pub(super) decimal: Option<DecimalMark>,
-    /// For CSV: how to read a date such as 01/02/2024 [default: as the cells prove]
-    #[arg(long, value_name = "ORDER")]
-    pub(super) dates: Option<DateOrder>,
-    /// For CSV: the cell that means NULL. An empty cell is then an empty text [default: an empty cell]
-    #[arg(long, value_name = "WORD")]
-    pub(super) null: Option<String>,
-    /// For CSV and dumps, such as windows-1250 [default: UTF-8, UTF-16 or Windows-1252]
-    #[arg(long, value_name = "NAME")]
-    pub(super) encoding: Option<String>,
-}
-
-/// People write `Unit Price` for `unit_price`.
-pub(super) fn is_same_name(a: &str, b: &str) -> bool {
-    let letters = |it: &str| {
-        it.chars()
-            .filter(|it| !it.is_whitespace() && !"_-".contains(*it))
-            .flat_map(char::to_lowercase)
-            .collect::<String>()
-    };
-    letters(a) == letters(b)
-}
-
-pub(super) fn find_table(schema: &Connection, name: &str) -> rusqlite::Result<Option<Shape>> {
-    let all = shape::names(schema)?;
-    let found = position(&all, name).or_else(|| all.iter().position(|it| is_same_name(it, name)));
-    found.map_or(Ok(None), |at| Shape::of(schema, &all[at]))
-}
-
-impl Choices {
-    pub(super) fn leaves_out(&self, name: &str) -> bool {
-        self.without.iter().any(|it| is_same_name(it, name))
-    }
-
-    /// Returns the column of the table that gets a column of a file, or `None` if that is left out.
-    pub(super) fn column<'a>(
-        &self,
-        table: &'a Shape,
-        name: &str,
-    ) -> Result<Option<&'a Column>, SourceError> {
-        let (exact, full) = (
-            table.columns.iter().find(|it| it.name.eq_ignore_ascii_case(name)),
-            format!("{}.{name}", table.name),
-        );
-        match exact.or_else(|| table.columns.iter().find(|it| is_same_name(&it.name, name))) {
-            _ if self.leaves_out(&full) => Ok(None),
-            None if table.computed.iter().any(|it| is_same_name(it, name)) => Ok(None),
-            None => Err(SourceError::Refused(format!(
-                "the table {} has no column {name:?}, but {}. Rename it, or leave it out with --without '{full}'",
-                table.name,
-                table.column_names().join(", ")
-            ))),
-            found => Ok(found),
-        }
-    }
-}
 
 enum Source {
     Csv(Csv),
@@ -158,7 +89,15 @@ impl Files {
             all.sort();
             all.iter().try_for_each(|it| files.add(it, &schema, choices, work))?;
         }
-        if files.parts().next().is_none() {
+        let has_database = files.sources.iter().any(|it| matches!(it, Source::Database(_)));
+        if let Some(name) = choices.unmet() {
+            return Err(SourceError::Refused(format!(
+                "--without {name}: the files have no such table, and no such TABLE.COLUMN"
+            )));
+        } else if choices.table.is_some() && has_database && files.sources.len() > 1 {
+            let why = "--table would also leave out the other tables of the SQLite file or the dump. Name each CSV file after its table";
+            return Err(SourceError::Refused(why.to_owned()));
+        } else if files.parts().next().is_none() {
             return Err(SourceError::Refused(
                 "the files have no rows for a table of the program".to_owned(),
             ));

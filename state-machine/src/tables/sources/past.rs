@@ -4,7 +4,7 @@
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::Path;
 
-use protocol::internal::edits::{Merge, Part, Plan, Step, Tally};
+use protocol::internal::edits::{Merge, Part, Plan, Step, Taken, Tally};
 use rusqlite::types::Value;
 use rusqlite::{OptionalExtension, params_from_iter};
 
@@ -14,7 +14,7 @@ use super::super::import::merging::{self, Fate, Staged, cells};
 use super::super::import::shape::{self, Link, ROWID, Shape, listed, position};
 use super::super::searches::{Content, content_of};
 use super::super::sql::{Sql, quoted};
-use super::files::find_table;
+use super::choices::find_table;
 use super::{Rehearsal, Sink, Slicer, SourceError};
 
 /// The rows that would come back.
@@ -73,6 +73,11 @@ impl Comeback {
         if !trusts_parents {
             (0..it.staged.len()).try_for_each(|number| it.leave_children_of_strangers(number))?;
         }
+        // New ids change the rows, but the cluster must get them as they were.
+        for Staged { stage, .. } in it.staged.iter().filter(|_| merge.taken == Taken::Renumber) {
+            let copy = format!("CREATE TABLE {stage}_past AS SELECT * FROM {stage} ORDER BY rowid");
+            it.present.db.execute_batch(&copy)?;
+        }
         it.tallies = merging::write(&it.present, &it.staged, merge)?;
         it.note_triggers()?;
         Ok(it)
@@ -112,10 +117,7 @@ impl Comeback {
 
     /// Adds the past rows for which the condition holds to a part, and compares them with the present ones.
     fn stage(&self, number: usize, condition: &str, values: &[Value]) -> Result<(), SourceError> {
-        let (staged @ Staged { part, stage, .. }, db) = (&self.staged[number], &self.present.db);
-        let before = db
-            .prepare_cached(&format!("SELECT coalesce(max(rowid), 0) FROM {stage}"))?
-            .query_one([], |row| row.get(0))?;
+        let (staged @ Staged { part, .. }, db) = (&self.staged[number], &self.present.db);
         let mut insert = db.prepare_cached(&merging::insert_of(number, part))?;
         let select = format!(
             "SELECT {} FROM {} WHERE {condition}",
@@ -133,7 +135,7 @@ impl Comeback {
             }
             Ok(())
         })?;
-        Ok(staged.classify(&self.present, self.merge, before)?)
+        Ok(staged.classify(&self.present, self.merge)?)
     }
 
     /// Adds the rows that have referred to a missing row, until no further row is missing.
@@ -200,10 +202,12 @@ impl Comeback {
 
     /// Returns the part and the rowid of a missing row after those that are `done`, and counts it as done.
     fn next_missing(&self, done: &mut [i64]) -> rusqlite::Result<Option<(usize, i64)>> {
-        for (number, Staged { stage, .. }) in self.staged.iter().enumerate() {
+        for (number, staged @ Staged { stage, .. }) in self.staged.iter().enumerate() {
+            let is_renumbered = self.merge.taken == Taken::Renumber && staged.has_reused_ids();
             let select = format!(
-                "SELECT rowid, fate = {} FROM {stage} WHERE rowid > ? ORDER BY rowid",
-                Fate::Missing as u8
+                "SELECT rowid, fate = {} OR fate = {} AND {is_renumbered} FROM {stage} WHERE rowid > ? ORDER BY rowid",
+                Fate::Missing as u8,
+                Fate::Differing as u8
             );
             let mut select = self.present.db.prepare_cached(&select)?;
             for row in select.query_map([done[number]], |row| <(i64, bool)>::try_from(row))? {
@@ -284,8 +288,7 @@ impl Comeback {
         for (Staged { part, .. }, tally) in self.staged.iter().zip(&self.tallies) {
             let names: Option<String> =
                 self.present.db.query_one(select, [&part.table], |row| row.get(0))?;
-            if let Some(names) =
-                names.filter(|_| self.merge.fires_triggers && tally.added + tally.replaced > 0)
+            if let Some(names) = names.filter(|_| self.merge.fires_triggers && tally.written() > 0)
             {
                 self.notes.push(format!("the triggers of {} fire as for a command ({names}), unless you add --no-triggers", part.table));
             }
@@ -308,9 +311,10 @@ impl Comeback {
             0,
         )?;
         let mut slicer = Slicer::new(sink);
+        let end = if self.merge.taken == Taken::Renumber { "_past" } else { "" };
         for Staged { part, stage, .. } in &self.staged {
             let select = format!(
-                "SELECT * FROM {stage} WHERE fate <= {} ORDER BY rowid",
+                "SELECT it.* FROM {stage} AS tried JOIN {stage}{end} AS it ON it.rowid = tried.rowid WHERE tried.fate <= {} ORDER BY tried.rowid",
                 Fate::Replacing as u8
             );
             let mut select = self.present.db.prepare(&select)?;

@@ -261,6 +261,15 @@ fn bad_csv_names_its_line_and_its_cause_and_writes_nothing() {
         let said = pair.import_csv(table, content, &[]);
         assert!(said.contains(error), "{said}");
     }
+    assert!(
+        pair.import_csv("customers", "name,note\na,b\n", &["--without=customers.noet"])
+            .contains("no such table")
+    );
+    let files = [
+        pair.file("old.sql", "INSERT INTO tags VALUES ('a');"),
+        pair.file("list.csv", "name\na\n"),
+    ];
+    assert!(pair.import(&files, &["--table=customers"]).contains("would also leave out"));
     assert_eq!(pair.rows(CUSTOMERS), "[]");
     assert!(
         pair.import_csv("order lines", "price,placed\n1,now\n", &["--dates=text"])

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use protocol::internal::edits::{Merge, Tally};
+use protocol::internal::edits::{Merge, Taken, Tally};
 
 use super::editing::Pair;
 use super::*;
@@ -24,7 +24,7 @@ const SHOP: &str = "
         (5, 'ann', 'e', 6), (6, 'ann', 'f', 5), (7, 'ann', 'g', NULL);
     INSERT INTO items SELECT id, id FROM orders;
     INSERT INTO parts SELECT id, 1 FROM items;";
-const CAREFUL: Merge = Merge { overwrites: false, fires_triggers: true };
+const CAREFUL: Merge = Merge { taken: Taken::Leave, fires_triggers: true };
 
 fn choose(pair: &Pair, past: &Path, condition: &str, merge: Merge) -> Comeback {
     let copy = past.with_extension("copy");
@@ -87,8 +87,8 @@ fn changed_row_is_replaced_only_on_request_and_its_deleted_children_stay_away() 
     let past = pair.save("past");
     pair.write("UPDATE orders SET customer = NULL; DELETE FROM items WHERE id = 1");
     let condition = "customer IN (SELECT customer FROM orders WHERE id = 1) -- in the past";
-    let comeback = choose(&pair, &past, condition, Merge { overwrites: true, ..CAREFUL });
-    assert_eq!(send(&mut pair, &comeback)[0].replaced, 6);
+    let comeback = choose(&pair, &past, condition, Merge { taken: Taken::Overwrite, ..CAREFUL });
+    assert_eq!(send(&mut pair, &comeback)[0].replaced.count, 6);
     assert_eq!(pair.rows("SELECT id FROM orders WHERE customer IS NULL"), "[[4]]");
     assert_eq!(ids(&pair), r#"[["abcdefg","234567","234567","6"]]"#);
 }
@@ -145,7 +145,7 @@ fn replaced_row_deletes_no_other_row_whatever_its_table_says() {
     let mistake =
         "UPDATE orders SET code = 'x' WHERE id = 1; INSERT INTO orders (code) VALUES ('a')";
     let (pair, comeback) =
-        undo(SHOP, mistake, "orders", Merge { overwrites: true, ..CAREFUL }, false);
+        undo(SHOP, mistake, "orders", Merge { taken: Taken::Overwrite, ..CAREFUL }, false);
     assert_eq!(
         (comeback.tallies[0].refused.count, &*pair.rows("SELECT count(*) FROM orders")),
         (1, "[[8]]")
@@ -189,4 +189,37 @@ fn long_chain_whose_first_key_is_taken_stays_away() {
         false,
     );
     assert_eq!(comeback.tallies[0].orphans.named, ["2..30000"]);
+}
+
+/// Found by a trial: orders came back without their lines, and nothing said which.
+#[test]
+fn order_whose_lines_have_lost_their_ids_stays_away_whole_and_comes_back_with_new_ids() {
+    let mut pair = Pair::with(
+        "CREATE TABLE orders (id INTEGER PRIMARY KEY, who); INSERT INTO orders VALUES (1, 'a'), (2, 'b'), (3, 'c');
+         CREATE TABLE lines (id INTEGER PRIMARY KEY, parent INTEGER REFERENCES orders ON DELETE CASCADE, what);
+         INSERT INTO lines VALUES (1, 1, 'tea'), (2, 2, 'b1'), (3, 2, 'b2'), (4, 3, 'c1');
+         CREATE TABLE notes (id INTEGER PRIMARY KEY REFERENCES orders ON DELETE CASCADE, text); INSERT INTO notes VALUES (1, 'of a')",
+    );
+    let past = pair.save("past");
+    pair.write("DELETE FROM orders; INSERT INTO orders (who) VALUES ('x'); INSERT INTO lines (parent, what) VALUES (1, 'tea'), (1, 'x2'); INSERT INTO notes VALUES (1, 'of x')");
+    let all = "SELECT group_concat(orders.id || who || ':' || what || coalesce(' ' || text, ''), ', ' ORDER BY who, what) \
+               FROM orders LEFT JOIN lines ON parent = orders.id LEFT JOIN notes ON notes.id = orders.id";
+    let careful = choose(&pair, &past, "true", CAREFUL);
+    assert_eq!(
+        [&careful.tallies[0].differing.named, &careful.tallies[0].incomplete.named],
+        [&["1"], &["2"]]
+    );
+    send(&mut pair, &careful);
+    drop(careful);
+    assert_eq!(pair.rows(all), r#"[["3c:c1, 1x:tea of x, 1x:x2 of x"]]"#);
+
+    let rest = choose(&pair, &past, "true", Merge { taken: Taken::Renumber, ..CAREFUL });
+    // It takes the id that the trial has given out.
+    pair.write("INSERT INTO orders (who) VALUES ('y')");
+    let (old, new) = send(&mut pair, &rest).remove(0).renumbered;
+    assert_eq!([old.named, new.named], [["1"], ["5"]]);
+    assert_eq!(
+        pair.rows(all),
+        r#"[["5a:tea of a, 2b:b1, 2b:b2, 3c:c1, 1x:tea of x, 1x:x2 of x"]]"#
+    );
 }
