@@ -136,7 +136,7 @@ fn rows_come_back_from_a_backup_and_the_keys_that_were_taken_are_named() {
             ("o bring-back backup orders --where 'oops > 9'", "no such column: oops"),
             (
                 "o bring-back backup nothing",
-                "no table nothing at that moment, but: counts, items, orders",
+                "no table nothing at that moment. Its tables: counts, items, orders",
             ),
             (
                 "o bring-back backup orders",
@@ -151,7 +151,7 @@ fn rows_come_back_from_a_backup_and_the_keys_that_were_taken_are_named() {
                 "Already as they were: 2\n  Replaced, without their children: 1\n    2",
             ),
             ("o bring-back backup orders --new-ids", "with new ids: 1\n    old: 1\n    new: 5\n"),
-            ("o sql 'SELECT group_concat(parent) FROM items'", "4,5"),
+            ("o sql 'SELECT group_concat(parent ORDER BY parent) FROM items'", "4,5"),
             ("o export old.db --until 5", "--until needs --from"),
             ("o export old.db; o bring-back old.db orders", "it is a SQLite file, and no backup"),
             ("o log --table ordres", "no entry has written to a table ordres"),

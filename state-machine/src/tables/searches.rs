@@ -1,9 +1,9 @@
 //! Writes the index of a full-text search anew: after rows have come without their triggers, or to lose the words of deleted rows.
 
+use rusqlite::Result;
 use rusqlite::config::DbConfig;
-use rusqlite::{ErrorCode, Result};
 
-use super::sql::{Sql, quoted};
+use super::sql::{Sql, is_damage, is_of_machine, quoted};
 use super::tokens::code;
 
 /// No program counts down so far.
@@ -22,8 +22,10 @@ pub(super) enum Content {
 /// Reads the statement that has made a search.
 pub(super) fn content_of(create: &str) -> Content {
     let code: Vec<_> = code(create).collect();
+    // FTS5 takes any beginning of the name of an option.
+    let is_content = |name: &str| "content".starts_with(&name.to_ascii_lowercase());
     let option =
-        code.array_windows().find(|[name, sign, _]| name.is(&["content"]) && sign.is(&["="]));
+        code.array_windows().find(|[name, sign, _]| is_content(name.text) && sign.is(&["="]));
     match option.map(|[.., value]| if value.is(&[",", ")"]) { "" } else { value.unquoted() }) {
         None => Content::Own,
         Some("") => Content::None,
@@ -47,11 +49,10 @@ fn order(sql: &Sql, search: &str, order: &str) -> Result<()> {
 }
 
 /// Whether the index of a search has exactly the rows of its content. A program can index only some of them, or name a
-/// table that it has dropped since.
+/// view that fails, or a table that it has dropped since.
 fn fits(sql: &Sql, search: &str) -> Result<bool> {
-    let is_unfit = |it: &rusqlite::Error| {
-        matches!(it.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::Unknown))
-    };
+    let is_unfit =
+        |it: &rusqlite::Error| is_damage(it) || !it.sqlite_error_code().is_some_and(is_of_machine);
     order(sql, search, "integrity-check")
         .map(|()| true)
         .or_else(|it| if is_unfit(&it) { Ok(false) } else { Err(it) })

@@ -5,7 +5,7 @@
 //! | `files`, `choices` | the files of `outrigger import` and their kinds; the tables and columns that they fill |
 //! | `database`, `dump` | a file of SQLite; a dump, which first becomes such a file |
 //! | `csv`, `cells`, `text` | CSV as spreadsheets save it; its numbers and dates; its encoding |
-//! | `past` | the rows that `outrigger bring-back` takes from a past moment |
+//! | `past`, `strangers` | the rows that `outrigger bring-back` takes from a past moment; those that a new row must not get |
 
 mod cells;
 mod choices;
@@ -14,6 +14,7 @@ mod database;
 mod dump;
 mod files;
 mod past;
+mod strangers;
 mod text;
 
 use std::path::{Path, PathBuf};

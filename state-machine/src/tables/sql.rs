@@ -142,7 +142,7 @@ pub(super) fn is_damage(error: &Error) -> bool {
     matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
 }
 
-fn is_of_machine(code: ErrorCode) -> bool {
+pub(super) fn is_of_machine(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::CannotOpen

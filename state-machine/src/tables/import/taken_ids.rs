@@ -2,7 +2,7 @@
 //! rows stay away, with the parents that would lack them, or gives them new ids.
 
 use super::super::guard::Mode;
-use super::super::sql::{Failure, Sql};
+use super::super::sql::{Failure, Sql, rejected};
 use super::merging::{Fate, Staged, cells};
 use protocol::internal::edits::Merge;
 
@@ -75,10 +75,23 @@ fn renumber_part(
             parent.stage == *stage && *to == staged.key
         };
         for (_, from, _) in child.parents(all, |_| true).filter(is_to_id) {
+            let passes_on = |it: &Staged| {
+                it.parents(all, |_| true)
+                    .any(|(parent, _, to)| parent.stage == child.stage && to.contains(&from[0]))
+            };
+            if let Some(grandchild) = all.iter().find(|it| passes_on(it)) {
+                return Err(rejected(format!(
+                    "{} cannot get new ids, because they are also a part of the key by which {} refers to {}",
+                    staged.part.table, grandchild.part.table, child.part.table
+                )));
+            }
+            // A row of the same table that is as it was belongs to the present row, and an orphan stays one.
             let (children, from) = (&child.stage, cells(from));
+            let kept = if child.stage == *stage { Fate::Equal } else { Fate::Orphan } as u8;
             let update = format!(
                 "UPDATE {children} SET {from} = it.new, fate = NULL FROM (SELECT old AS was, {id} AS new FROM {stage} WHERE {id} > ?1) AS it \
-                 WHERE {children}.{from} = it.was"
+                 WHERE {children}.{from} = it.was AND coalesce(fate NOT IN ({kept}, {}), true)",
+                Fate::Orphan as u8
             );
             sql.guarded(Mode::Node, |db| db.execute(&update, [highest]))?;
         }

@@ -5,8 +5,8 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::Path;
 
 use protocol::internal::edits::{Merge, Part, Plan, Step, Taken, Tally};
+use rusqlite::params_from_iter;
 use rusqlite::types::Value;
-use rusqlite::{OptionalExtension, params_from_iter};
 
 use super::super::export::open_body;
 use super::super::guard::Mode;
@@ -15,7 +15,7 @@ use super::super::import::shape::{self, Link, ROWID, Shape, listed, position};
 use super::super::searches::{Content, content_of};
 use super::super::sql::{Sql, quoted};
 use super::choices::find_table;
-use super::{Rehearsal, Sink, Slicer, SourceError};
+use super::{Rehearsal, Sink, Slicer, SourceError, strangers};
 
 /// The rows that would come back.
 pub struct Comeback {
@@ -54,9 +54,10 @@ impl Comeback {
         let (present, notes) = (Rehearsal::of(present)?.sql, Vec::new());
         past.db.execute_batch("BEGIN")?;
         let Some(root) = find_table(&past.db, table)? else {
-            let all = shape::names(&past.db)?.join(", ");
+            let all = shape::names(&past.db)?;
+            let all = if all.is_empty() { "none".to_owned() } else { all.join(", ") };
             return Err(SourceError::Refused(format!(
-                "there was no table {table} at that moment, but: {all}"
+                "there was no table {table} at that moment. Its tables: {all}"
             )));
         };
         if root.is_search && content_of(&root.create) != Content::Own {
@@ -71,7 +72,11 @@ impl Comeback {
         it.stage(number, &format!("(\n{condition}\n)"), &[])?;
         it.follow_cascades()?;
         if !trusts_parents {
-            (0..it.staged.len()).try_for_each(|number| it.leave_children_of_strangers(number))?;
+            it.notes.extend(strangers::leave_out(
+                (&it.past.db, &it.present.db),
+                &it.staged,
+                merge.taken,
+            )?);
         }
         // New ids change the rows, but the cluster must get them as they were.
         for Staged { stage, .. } in it.staged.iter().filter(|_| merge.taken == Taken::Renumber) {
@@ -203,9 +208,12 @@ impl Comeback {
     /// Returns the part and the rowid of a missing row after those that are `done`, and counts it as done.
     fn next_missing(&self, done: &mut [i64]) -> rusqlite::Result<Option<(usize, i64)>> {
         for (number, staged @ Staged { stage, .. }) in self.staged.iter().enumerate() {
-            let is_renumbered = self.merge.taken == Taken::Renumber && staged.has_reused_ids();
+            // A child that is there now can be missing once its parent has a new id.
+            let renumbers = self.merge.taken == Taken::Renumber && !staged.part.relinks;
+            let (is_renumbered, follows_all) =
+                (renumbers && staged.has_reused_ids(), renumbers && number > 0);
             let select = format!(
-                "SELECT rowid, fate = {} OR fate = {} AND {is_renumbered} FROM {stage} WHERE rowid > ? ORDER BY rowid",
+                "SELECT rowid, fate = {} OR fate = {} AND {is_renumbered} OR {follows_all} FROM {stage} WHERE rowid > ? ORDER BY rowid",
                 Fate::Missing as u8,
                 Fate::Differing as u8
             );
@@ -219,68 +227,6 @@ impl Comeback {
             }
         }
         Ok(None)
-    }
-
-    /// A parent that is not among the rows can have been deleted, too, and a new row can have its id. SQLite gives out only
-    /// ids above the highest one, so each parent is in doubt that has changed, down to the first that is as it was.
-    fn leave_children_of_strangers(&mut self, number: usize) -> rusqlite::Result<()> {
-        let (past, present, child) = (&self.past.db, &self.present.db, &self.staged[number]);
-        for link in child.links.iter().filter(|it| it.on_delete == "CASCADE") {
-            let (Some(old), Some(new), Some(from)) = (
-                Shape::of(past, &link.parent)?,
-                Shape::of(present, &link.parent)?,
-                child.places(&link.from),
-            ) else {
-                continue;
-            };
-            if !new.reuses_ids() || !old.reuses_ids() || position(&new.key, &link.to[0]).is_none() {
-                continue;
-            }
-            let mut columns = old.column_names();
-            columns.retain(|it| position(&new.column_names(), it).is_some());
-            let select = format!("SELECT {ROWID}, {} FROM {}", listed(&columns), quoted(&new.name));
-            let (mut then, mut now) = (
-                past.prepare(&format!("{select} ORDER BY 1 DESC"))?,
-                present.prepare(&format!("{select} WHERE {ROWID} = ?"))?,
-            );
-            present.execute_batch("CREATE TEMP TABLE IF NOT EXISTS outrigger_doubts (id INTEGER PRIMARY KEY); DELETE FROM outrigger_doubts")?;
-            let mut rows = then.query([])?;
-            while let Some(row) = rows.next()? {
-                let (id, is_same) = (row.get::<_, i64>(0)?, |it: &rusqlite::Row<'_>| {
-                    Ok((0..=columns.len()).all(|at| it.get_ref(at) == row.get_ref(at)))
-                });
-                match now.query_one([id], is_same).optional()? {
-                    Some(true) => break,
-                    Some(false) => drop(
-                        present
-                            .prepare_cached("INSERT INTO outrigger_doubts VALUES (?)")?
-                            .execute([id])?,
-                    ),
-                    None => {}
-                }
-            }
-            // The merge decides about the children of a parent that is among the rows.
-            let staged =
-                self.staged.iter().find(|it| !it.part.relinks && it.part.table == new.name);
-            let staged = staged.and_then(|it| {
-                Some(format!("EXCEPT SELECT {} FROM {}", cells(it.places(&new.key)?), it.stage))
-            });
-            let update = format!(
-                "UPDATE {} SET fate = {} WHERE fate = {} AND {} IN (SELECT id FROM outrigger_doubts {})",
-                child.stage,
-                Fate::Orphan as u8,
-                Fate::Missing as u8,
-                cells(from),
-                staged.unwrap_or_default()
-            );
-            if present.execute(&update, [])? > 0 {
-                self.notes.push(format!(
-                    "rows of {} are left out, because their row of {} has changed, so a new row may have taken its id. If not, add --same-parents",
-                    child.part.table, new.name
-                ));
-            }
-        }
-        Ok(())
     }
 
     fn note_triggers(&mut self) -> rusqlite::Result<()> {

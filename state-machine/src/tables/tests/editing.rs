@@ -305,3 +305,18 @@ fn restore_takes_back_that_the_tables_are_purged() {
     pair.copy.restore(&old).unwrap();
     assert!(!pair.copy.tables.is_purged());
 }
+
+/// Found by a review: these searches have stopped all snapshots, or a purge has indexed further rows.
+#[test]
+fn search_of_a_view_that_fails_or_with_a_short_option_is_copied_as_it_is() {
+    let mut pair = Pair::with(
+        "CREATE TABLE docs (a); INSERT INTO docs VALUES ('tea'), ('tea'); CREATE TABLE sizes (n);
+         CREATE VIEW some AS SELECT rowid AS id, a FROM docs LIMIT (SELECT n FROM sizes);
+         CREATE VIRTUAL TABLE failing USING fts5(a, content = some, content_rowid = id);
+         CREATE VIRTUAL TABLE bare USING fts5(a, cont = ''); CREATE VIRTUAL TABLE part USING fts5(a, CONTEN = docs);",
+    );
+    let all = ["failing", "bare", "part"];
+    pair.write(&all.map(|it| format!("INSERT INTO {it} (rowid, a) VALUES (1, 'tea');")).concat());
+    pair.copy.tables.purge().unwrap().unwrap();
+    assert_eq!(all.map(|it| pair.rows(&format!("SELECT rowid FROM {it}('tea')"))), ["[[1]]"; 3]);
+}

@@ -223,3 +223,54 @@ fn order_whose_lines_have_lost_their_ids_stays_away_whole_and_comes_back_with_ne
         r#"[["5a:tea of a, 2b:b1, 2b:b2, 3c:c1, 1x:tea of x, 1x:x2 of x"]]"#
     );
 }
+
+const FAMILY: &str = "
+    CREATE TABLE people (id INTEGER PRIMARY KEY, name); INSERT INTO people VALUES (1, 'ann');
+    CREATE TABLE orders (id INTEGER PRIMARY KEY, person INTEGER REFERENCES people ON DELETE CASCADE, what); INSERT INTO orders VALUES (1, 1, 'old');
+    CREATE TABLE shipments (id INTEGER PRIMARY KEY, parent INTEGER REFERENCES orders ON DELETE CASCADE); INSERT INTO shipments VALUES (1, 1);
+    CREATE TABLE parcels (id INTEGER PRIMARY KEY, parent INTEGER REFERENCES shipments ON DELETE CASCADE); INSERT INTO parcels VALUES (1, 1);";
+const NEW_IDS: Merge = Merge { taken: Taken::Renumber, ..CAREFUL };
+
+#[test]
+fn new_ids_give_no_row_to_a_stranger_and_reach_the_children_of_a_row_that_looks_the_same() {
+    let new_order = "INSERT INTO orders VALUES (1, 1, 'new'); INSERT INTO shipments VALUES (1, 1)";
+    let mistake = format!("DELETE FROM people; INSERT INTO people VALUES (1, 'bob'); {new_order}");
+    assert_eq!(
+        undo(FAMILY, &mistake, "orders", NEW_IDS, false).0.rows("SELECT what FROM orders"),
+        r#"[["new"]]"#
+    );
+    let (pair, _) =
+        undo(FAMILY, &format!("DELETE FROM orders; {new_order}"), "orders", NEW_IDS, false);
+    let all = "SELECT what FROM parcels JOIN shipments ON shipments.id = parcels.parent JOIN orders ON orders.id = shipments.parent";
+    assert_eq!(pair.rows(all), r#"[["old"]]"#);
+}
+
+#[test]
+fn stranger_gets_no_reference_back_and_is_named_for_a_key_without_a_cascade() {
+    let schema = "CREATE TABLE teams (name PRIMARY KEY); INSERT INTO teams VALUES ('admins');
+        CREATE TABLE users (id INTEGER PRIMARY KEY, name, team REFERENCES teams ON DELETE SET NULL); INSERT INTO users VALUES (1, 'ann', 'admins');
+        CREATE TABLE posts (author REFERENCES users); INSERT INTO posts VALUES (1)";
+    let mistake = "DELETE FROM posts; DELETE FROM teams; DELETE FROM users; INSERT INTO users (name) VALUES ('bob')";
+    assert_eq!(
+        undo(schema, mistake, "teams", CAREFUL, false).0.rows("SELECT name, team FROM users"),
+        r#"[["bob",null]]"#
+    );
+    assert!(undo(schema, mistake, "posts", CAREFUL, false).1.notes[0].contains("from id 1 on"));
+}
+
+#[test]
+fn new_ids_leave_equal_rows_of_the_same_table_and_are_refused_within_a_longer_key() {
+    let chain = "CREATE TABLE chain (id INTEGER PRIMARY KEY, previous REFERENCES chain ON DELETE CASCADE, v); INSERT INTO chain VALUES (1, NULL, 0), (2, 1, 0)";
+    let (pair, _) = undo(chain, "UPDATE chain SET v = 1 WHERE id = 1", "chain", NEW_IDS, false);
+    assert_eq!(pair.rows("SELECT * FROM chain"), "[[1,null,1],[2,1,0],[3,null,0]]");
+    let mut pair = Pair::with(
+        "CREATE TABLE o (id INTEGER PRIMARY KEY, v); CREATE TABLE l (o REFERENCES o ON DELETE CASCADE, n, PRIMARY KEY (o, n));
+         CREATE TABLE g (o, n, FOREIGN KEY (o, n) REFERENCES l ON DELETE CASCADE); INSERT INTO o VALUES (1, 0); INSERT INTO l VALUES (1, 1)",
+    );
+    let past = pair.save("past");
+    pair.write("DELETE FROM o; INSERT INTO o VALUES (1, 1)");
+    let refusal = Comeback::choose((&past, &pair.save("present")), "o", "true", NEW_IDS, false)
+        .err()
+        .unwrap();
+    assert!(refusal.to_string().contains("by which g refers to l"), "{refusal}");
+}
