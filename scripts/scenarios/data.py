@@ -77,7 +77,7 @@ class Shop:
         return max((took for at, took in others if at + took >= since), default=0)
 
     def note_memory(self) -> None:
-        for name, node in itertools.product(("raft", "state-machine"), self.cluster.nodes):
+        for name, node in itertools.product(("raft", "state-machine", "member"), self.cluster.nodes):
             for pid in node.pids(name):
                 with contextlib.suppress(OSError):
                     peak = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())

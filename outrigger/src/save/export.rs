@@ -27,6 +27,9 @@ use crate::scratch::{NeedsProgram, Scratch, without_program};
 use crate::supervisor::Programs;
 use crate::sweeper;
 
+/// A node may share the disk, and one burst of writes would hold up the syncs of its log.
+const SYNC_BYTES: usize = 4 << 20;
+
 /// Arguments of `outrigger export`.
 #[derive(Args, Debug)]
 pub(crate) struct Export {
@@ -127,7 +130,13 @@ fn read_snapshot(snapshot: &Path, body: &Path) -> Result<String> {
     let label = piece.as_deref().and_then(label).filter(|(name, _)| name == PROGRAM_TYPE);
     let (_, applied) = label.ok_or(ExportError::NoTables)?;
     let (mut parser, mut body) = (SnapshotParser::new(PROGRAM_TYPE, applied), File::create(body)?);
+    let mut unsynced = 0;
     while let Some(bytes) = piece {
+        unsynced += bytes.len();
+        if unsynced > SYNC_BYTES {
+            body.sync_data()?;
+            unsynced = 0;
+        }
         body.write_all(&parser.push(&bytes).map_err(|it| unreadable(&it))?)?;
         piece = next()?;
     }

@@ -71,7 +71,7 @@ pub fn export(body: &Path, to: &Path) -> Result<(), ExportError> {
     // It copies only rows, so no free page comes along. The new pages have no room for checksums.
     let mut uri = "file:".to_owned();
     to.as_os_str().as_encoded_bytes().iter().for_each(|byte| _ = write!(uri, "%{byte:02x}"));
-    vacuum::into(&sql, &(uri + "?vfs=unix&reserve=0"))?;
+    vacuum::in_steps(sql, &(uri + "?vfs=unix&reserve=0"), File::open(to)?.into(), File::sync_data)?;
     Ok(Connection::open(to)?.execute_batch("PRAGMA user_version = 0; PRAGMA application_id = 0")?)
 }
 

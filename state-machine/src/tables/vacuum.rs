@@ -120,12 +120,22 @@ fn hold_at_first_step(
 }
 
 fn copy_rows(
-    mut sql: Sql,
+    sql: Sql,
     beside: &Path,
     sync: fn(&File) -> io::Result<()>,
 ) -> Result<Temporary, MachineError> {
     let copy = Temporary::beside(beside).map_err(MachineError::storage(DOING))?;
-    let (file, lost, mut synced) = (Arc::clone(&copy.file), Arc::new(Mutex::new(None)), 0);
+    in_steps(sql, &checked_pages::new_file(&copy.path), Arc::clone(&copy.file), sync).map(|()| copy)
+}
+
+/// Like [`into`]. `file` is the file with this URI, and `sync` is called for each step of it.
+pub(super) fn in_steps(
+    mut sql: Sql,
+    uri: &str,
+    file: Arc<File>,
+    sync: fn(&File) -> io::Result<()>,
+) -> Result<(), MachineError> {
+    let (lost, mut synced) = (Arc::new(Mutex::new(None)), 0);
     let noted = Arc::clone(&lost);
     let pace = move || {
         let steps = file.metadata().map_or(0, |it| it.len() / SYNC_BYTES);
@@ -133,13 +143,10 @@ fn copy_rows(
             (std::mem::replace(&mut synced, steps) < steps).then(|| sync(&file).err()).flatten();
         error.map(|it| *locked(&noted) = Some(it)).is_some()
     };
-    let copied = sql
-        .db
-        .progress_handler(INSTRUCTIONS, Some(pace))
-        .and_then(|()| into(&sql, &checked_pages::new_file(&copy.path)));
+    let copied = sql.db.progress_handler(INSTRUCTIONS, Some(pace)).and_then(|()| into(&sql, uri));
     drop(sql);
     locked(&lost).take().map_or(Ok(()), Err).map_err(MachineError::storage(DOING))?;
-    copied.map(|()| copy).map_err(failure(DOING))
+    copied.map_err(failure(DOING))
 }
 
 /// Writes the rows to the empty file with this URI.
