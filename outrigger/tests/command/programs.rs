@@ -79,6 +79,8 @@ fn older_version_begins_at_the_newest_snapshot_after_a_crash() {
 #[test]
 fn stop_takes_a_snapshot_so_that_no_command_runs_again() {
     let cluster = cluster_that_sold(3, "3", "");
+    // The level must not go on rising after the restart.
+    super::levels::wait_for_level(&cluster, 1);
     cluster.until_told(&["compare"], "All 3 copies are equal");
     cluster.control(&["stop"]);
     edit(&cluster, "seats=0");
