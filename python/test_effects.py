@@ -5,14 +5,17 @@ import socket
 import subprocess
 import sys
 from collections.abc import Iterator
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-PROGRAM = """
-import asyncio
 from outrigger import App
+
+PROGRAM = """
+import asyncio, sys, threading
+from outrigger import App, Refused
 
 app, kept = App("shop", {}), []
 
@@ -32,6 +35,40 @@ async def charge(effect, order: int) -> str:
 @app.effect
 def with_own_loop(effect) -> int:
     return asyncio.run(asyncio.sleep(0, 7))
+
+in_threads, in_loop, ended = threading.Barrier(500), [], threading.Event()
+
+@app.effect(at_once=500)
+def meet_in_threads(effect, number: int) -> int:
+    in_threads.wait()
+    return number
+
+@app.effect(at_once=500, per_second=0.5)
+async def meet_in_loop(effect, number: int) -> int:
+    in_loop.append(met := asyncio.Event())
+    if len(in_loop) == 500:
+        for it in in_loop:
+            it.set()
+    await met.wait()
+    return number
+
+@app.effect(at_once=1)
+def do(effect, code: str) -> object:
+    return eval(code)
+
+@app.effect(at_once=1)
+async def do_async(effect, code: str) -> object:
+    return await eval(code)
+
+async def throw(error):
+    raise error
+
+async def hang():
+    try:
+        await asyncio.Event().wait()
+    finally:
+        in_loop.append("cancelled")
+        await asyncio.to_thread(ended.wait)
 
 @app.outcome(charge)
 def charged(tx, outcome, order: int) -> None: ...
@@ -56,7 +93,11 @@ class Worker:
         return json.loads(self.answers.readline())
 
 
-def perform(name: str, **data: int) -> dict[str, Any]:
+def begin(number: int, name: str, /, timeout_ms: int = 60_000, **data: object) -> dict[str, Any]:
+    return {**perform(name, **data), "op": "begin", "id": number, "attempt": 2, "timeout_ms": timeout_ms}
+
+
+def perform(name: str, **data: object) -> dict[str, Any]:
     return {"op": "perform", "effect": {"id": "1-0", "name": name, "time_ms": 0, "data": data}}
 
 
@@ -98,3 +139,59 @@ def test_inspect_says_whether_waiting_work_could_begin_and_begins_none(worker: W
     ]:
         worker.send({"op": "inspect", "kind": kind, "name": name, "args": args})
         assert worker.receive().get("error") == error
+
+
+def test_only_effects_with_a_limit_share_a_process(worker: Worker) -> None:
+    worker.send({"op": "hello"})
+    assert worker.receive()["tables"]["effects"] == {
+        "meet_in_threads": {"at_once": 500}, "meet_in_loop": {"at_once": 500, "per_second": 0.5},
+        "do": {"at_once": 1}, "do_async": {"at_once": 1}}
+
+
+@pytest.mark.parametrize(("name", "value"), [
+    ("at_once", 0), ("at_once", 1001), ("at_once", 2.5), ("per_second", 0), ("per_second", float("nan")),
+    ("timeout", 30), ("timeout", timedelta(microseconds=999)), ("timeout", timedelta(seconds=-1))])
+def test_limit_out_of_range_is_refused_at_once(name: str, value: Any) -> None:
+    with pytest.raises(ValueError, match=f"{name} must be"):
+        App("shop", {}).effect(**{name: value})
+
+
+@pytest.mark.parametrize("name", ["meet_in_threads", "meet_in_loop"])
+def test_500_effects_run_at_once(worker: Worker, name: str) -> None:
+    worker.send(*(begin(it, name, number=it) for it in range(500)))
+    answers = [worker.receive() for _ in range(500)]
+    assert {it["id"]: it["result"] for it in answers} == {it: str(it) for it in range(500)}
+
+
+def test_effects_that_hang_stop_neither_200_others_nor_the_end_of_the_process(worker: Worker) -> None:
+    worker.send(begin(900, "do", timeout_ms=1, code="ended.wait()"), begin(901, "do_async", code="hang()"),
+                begin(902, "do_async", code="asyncio.to_thread(ended.wait)"))
+    worker.send(*(begin(it, "do_async" if it % 2 else "do", code="asyncio.sleep(0)") for it in range(200)))
+    assert sorted(worker.receive()["id"] for _ in range(200)) == [*range(200)]
+
+
+def test_effect_is_cancelled_at_its_timeout_and_answered_when_it_has_ended(worker: Worker) -> None:
+    worker.send(begin(1, "do_async", timeout_ms=1, code="hang()"))
+    while True:
+        worker.send(begin(2, "do", code="in_loop"))
+        if worker.receive()["result"] == '["cancelled"]':
+            break
+    worker.send(begin(3, "do", code="ended.set()"))
+    assert sorted((worker.receive() for _ in range(2)), key=lambda it: it["id"]) == [
+        {"id": 1, "error": "TimeoutError: do_async was cancelled after its timeout of 1 ms"}, {"id": 3, "result": "null"}]
+
+
+def test_each_end_of_an_effect_is_its_own(worker: Worker) -> None:
+    for name, code, answer in [
+        ("do", "sys.exit(3)", {"error": "SystemExit: 3"}),
+        ("do_async", "throw(SystemExit(3))", {"error": "SystemExit: 3"}),
+        ("do_async", "asyncio.create_task(throw(KeyboardInterrupt()))", {"error": "KeyboardInterrupt: "}),
+        ("do_async", "throw(asyncio.CancelledError())", {"error": "CancelledError: "}),
+        ("do_async", "throw(Refused('no money'))", {"result": {"refused": "no money"}}),
+        ("do", "float('nan')", {"result": {"refused": "done, but nan is not a finite number"}}),
+        ("do", 7, {"error": "do: Expected `str`, got `int` - at `$.code`", "kind": "unfit"}),
+        ("buy", "", {"error": "this version has no effect buy", "kind": "unfit"}),
+        ("do_async", "asyncio.sleep(0, 7)", {"result": "7"}),
+    ]:
+        worker.send(begin(1, name, code=code))
+        assert worker.receive() == {"id": 1, **answer}

@@ -7,38 +7,36 @@ import inspect
 import os
 import sys
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from datetime import timedelta
 from io import BufferedReader
 from typing import IO, Any, TypeVar, get_args, overload
 
 import msgspec
 
-from . import _helper
-from ._helper import Effect, Refused, Unavailable
+from . import _bytecode, _helper
+from ._client import kind_of
+from ._effects import Attempt, ManyEffects, failure, limits, success
+from ._flow import Journal
+from ._helper import Effect, Refused
 from ._models import REFERENCE
 from ._money import FloatWarning, untold
-from ._tables import (
-    MILLISECOND,
-    ConstraintFailed,
-    InvalidArguments,
-    NotFound,
-    Outcome,
-    QueryFailed,
-    Reader,
-    Transaction,
-)
+from ._replay import wake
+from ._tables import MILLISECOND, InvalidArguments, NotFound, Outcome, Reader, Transaction
 from ._tracebacks import Tracebacks
-from ._types import Function, InvalidValue, describe, encode
+from ._types import Function, describe, encode, short_text
 from ._values import Times, Values
 
 # pyright: reportPrivateUsage=false
 
 F = TypeVar("F", bound=Callable[..., Any])
+W = TypeVar("W", bound=Callable[..., Coroutine[Any, Any, Any]])
 _SHORTAGES = (errno.EIO, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOSPC)
 # The package is no part of a version, and replays old entries. So its corrections begin at a level.
 _LEVEL_OF_EXACT_TYPES = 8
 _LEVEL_OF_RESULTS = 9
+# The functions that a kind of run can name, where that is more than the functions of its own kind.
+_CALLABLE_AS = {"timer": ("timer", "command"), "step": ("timer", "command")}
 _tracebacks = Tracebacks()
 _NO_TIMES = (
     "in SQL, a datetime of this App is another text than CURRENT_TIMESTAMP, so comparisons can miss "
@@ -62,6 +60,8 @@ class Request(msgspec.Struct):
     outcome: dict[str, str] = {}
     effect: msgspec.Raw = msgspec.Raw(b"{}")
     attempt: int = 0
+    timeout_ms: int | None = None
+    workflow: Journal | None = None
     level: int = 0
     done: Any = None
 
@@ -100,6 +100,8 @@ class App:
         self._plans: dict[Any, dict[str, Any]] = {}  # How the node is asked for a function.
         self._schedules: dict[str, dict[str, str]] = {}
         self._effects: dict[str, Callable[..., Any]] = {}  # By the name of their outcome.
+        self._limits: dict[str, dict[str, Any]] = {}  # Of the effects that share a process.
+        self._workflows: dict[str, dict[str, int]] = {}
 
     def command(self, function: F) -> F:
         """`function(tx, …)` changes the tables. Clients call it by its name."""
@@ -124,21 +126,53 @@ class App:
     @overload
     def effect(self, function: F, /) -> F: ...
     @overload
-    def effect(self, /, *, tries: int | None = None,
-               give_up_after: timedelta | None = None) -> Callable[[F], F]: ...
-    def effect(self, function: Any = None, /, *, tries: int | None = None,
-               give_up_after: timedelta | None = None) -> Any:
+    def effect(self, /, *, tries: int | None = None, give_up_after: timedelta | None = None,
+               at_once: int | None = None, per_second: float | None = None,
+               timeout: timedelta | None = None) -> Callable[[F], F]: ...
+    def effect(self, function: Any = None, /, *, tries: int | None = None, give_up_after: timedelta | None = None,
+               at_once: int | None = None, per_second: float | None = None,
+               timeout: timedelta | None = None) -> Any:
         """`function(effect, …)` acts outside, on the leader's node. It can be `async`.
 
         The `async` effects of a process share one event loop, so they can share a client.
         After an exception, it is tried again: by default, for ever. `Refused` gives it up.
+
+        With `at_once` (1 to 1000, by default 8), `per_second` or `timeout`, many run in one process:
+        `async` effects in its event loop, which they must not block, and other effects in threads.
+        At its timeout, an `async` effect is cancelled, and that counts as a try.
         """
         if tries is not None and tries < 1:
             raise ValueError(f"tries must be 1 or more, not {tries}")
         after_ms = None if give_up_after is None else max(give_up_after // MILLISECOND, 0)
+        named = limits(at_once, per_second, timeout)
 
         def add(it: F) -> F:
-            return self._add("effect", it, effect=it.__name__, tries=tries, give_up_after_ms=after_ms)
+            self._add("effect", it, effect=it.__name__, tries=tries, give_up_after_ms=after_ms)
+            if named:
+                self._limits[it.__name__] = named
+            return it
+
+        return add(function) if function else add
+
+    @overload
+    def workflow(self, function: W, /) -> W: ...
+    @overload
+    def workflow(self, /, *, keep: timedelta | None = None) -> Callable[[W], W]: ...
+    def workflow(self, function: Any = None, /, *, keep: timedelta | None = None) -> Any:
+        """`async function(flow, …)` awaits the steps of its `Flow`, for minutes or months. `tx.start` starts it.
+
+        It runs again from its beginning at each wake-up, so it must be deterministic.
+        An ended workflow is deleted after `keep`: by default, seven days.
+        """
+        if keep is not None and not (isinstance(keep, timedelta) and keep >= timedelta()):
+            raise ValueError(f"keep must be a timedelta that is not negative, not {keep!r}")
+
+        def add(it: W) -> W:
+            if not inspect.iscoroutinefunction(inspect.unwrap(it)):
+                raise TypeError(f"the workflow {it.__name__} awaits its steps, so write it with async def, and without yield")
+            self._add("workflow", it, start=it.__name__)
+            self._workflows[it.__name__] = {} if keep is None else {"keep_ms": keep // MILLISECOND}
+            return it
 
         return add(function) if function else add
 
@@ -158,9 +192,9 @@ class App:
         name = function.__name__
         if name in self._functions:
             raise TypeError(f"the app has two functions with the name {name}")
-        if (kind != "effect" and inspect.iscoroutinefunction(function)
+        if (kind not in ("effect", "workflow") and inspect.iscoroutinefunction(function)
                 or inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)):
-            raise TypeError(f"{name} must not use yield, and only an effect can be async")
+            raise TypeError(f"{name} must not use yield, and only an effect or a workflow can be async")
         self._functions[name], self._plans[function] = (kind, function), plan
         return function
 
@@ -171,16 +205,22 @@ class App:
         warnings.simplefilter("ignore", FloatWarning, append=True)  # The node logs them.
         reading, writing = _helper._take_over_process()
         requests, answers = os.fdopen(reading, "rb"), os.fdopen(writing, "wb")
+        effects = None
         while line := _next_line(requests):
             request = read_request(line)
             if request.op == "run":
                 self._run(request, requests, answers, _report)
+                continue
+            if request.op == "begin":
+                self._begin(request, effects := effects or ManyEffects(), answers)
                 continue
             answer = (self._hello(request) if request.op == "hello"
                       else self._perform(request) if request.op == "perform"
                       else self._inspect(request) if request.op == "inspect"
                       else {"error": "a program with tables needs Outrigger 0.1.5 or later"})
             _send(answers, {"id": request.id, **answer})
+        if effects:
+            os._exit(0)  # Python would wait for the threads of effects that hang.
 
     def _hello(self, request: Request) -> dict[str, Any]:
         self._cluster, tables = request.cluster, self._declare()
@@ -205,6 +245,12 @@ class App:
         for (kind, it), args, result in zip(public, schemas[::2], schemas[1::2]):
             tables["commands" if kind == "command" else "queries"][it.name] = {
                 "description": inspect.getdoc(it.function), "args": args, "result": result}
+        if self._limits:
+            tables["effects"] = self._limits
+        for name, fields in self._workflows.items():
+            function = self._functions[name][1]
+            tables.setdefault("workflows", {})[name] = {**fields, "changes": _bytecode.changes(function)}
+            tables["flaws"] += _bytecode.flaws(function)
         return tables
 
     def _run(self, request: Request, requests: IO[bytes], answers: IO[bytes],
@@ -219,11 +265,12 @@ class App:
         try:
             end: dict[str, Any] = {"value": msgspec.Raw(self._call(request, ask))}
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
-            # Work that is refused is dropped. A row that is missing may be a bug.
-            if isinstance(error, Refused) and not (request.work and isinstance(error, NotFound)):
-                end = {"refused": _text(str(error)), "kind": _kind(error)}
+            # Work that is refused is dropped. A row that is missing may be a bug. A workflow can handle both.
+            is_bug = isinstance(error, NotFound) and request.work and request.kind != "step"
+            if isinstance(error, Refused) and not is_bug:
+                end = {"refused": short_text(str(error)), "kind": kind_of(error)}
             else:
-                end = {"error": _text(report(error, request))}
+                end = {"error": short_text(report(error, request))}
                 if request.level >= _LEVEL_OF_RESULTS and _is_trouble(error):
                     end["kind"] = "machine"  # Another node may run it.
         has_ended = True
@@ -233,15 +280,19 @@ class App:
 
     def _call(self, request: Request, ask: Callable[[dict[str, Any]], Any]) -> bytes:
         kind, name = request.kind, request.name
-        is_checked = kind == "query" or request.level >= _LEVEL_OF_RESULTS
+        if kind == "workflow":
+            return wake(self._describe(kind, name), request.args, request.workflow or Journal(), self._plans)
+        is_checked = kind in ("query", "step") or request.level >= _LEVEL_OF_RESULTS
         it = self._describe(kind, name, is_checked)
-        is_exact = kind == "query" or request.level >= _LEVEL_OF_EXACT_TYPES
+        is_exact = kind in ("query", "step") or request.level >= _LEVEL_OF_EXACT_TYPES
         function, values = it.function, Values(self._times, is_exact, is_checked)
         try:
             args = it.read_args(request.args, from_text=kind == "query")
-        except msgspec.ValidationError as error:
+        except (msgspec.ValidationError, Refused) as error:
+            if isinstance(error, Refused) and kind != "step":
+                raise
             # Work that an earlier version has left must be kept, and not refused.
-            raise (TypeError if request.work else InvalidArguments)(f"{name}: {error}") from None
+            raise (TypeError if request.work or kind == "step" else InvalidArguments)(f"{name}: {error}") from None
         if kind == "query":
             db = Reader(ask, request.time_ms, values)
             return db._run(lambda: function(db, **args), it.write_result)
@@ -258,8 +309,8 @@ class App:
 
     def _describe(self, kind: str, name: str, is_checked: bool = True) -> Function:
         found, function = self._functions.get(name, ("", print))
-        if found != kind and (kind, found) != ("timer", "command"):
-            raise LookupError(f"this version has no {kind} {name}")
+        if found not in _CALLABLE_AS.get(kind, (kind,)):
+            raise LookupError(f"this version has no {'command' if kind == 'step' else kind} {name}")
         return describe(function, 2 if kind == "outcome" else 1, is_checked)
 
     def _inspect(self, request: Request) -> dict[str, Any]:
@@ -269,7 +320,7 @@ class App:
             it = self._describe(request.kind, request.name)
             it.read_args(request.args)
         except Exception as error:  # noqa: BLE001 (The class of an argument can raise anything.)
-            return {"error": _text(f"{it.name}: {error}" if it else str(error))}
+            return {"error": short_text(f"{it.name}: {error}" if it else str(error))}
         return {}
 
     def _perform(self, request: Request) -> dict[str, Any]:
@@ -280,15 +331,21 @@ class App:
             if inspect.iscoroutine(result):
                 result = _helper._event_loop.run(result)
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
-            if isinstance(error, Refused) and not isinstance(error, (Unavailable, QueryFailed)):
-                return {"result": {"refused": _text(str(error))}}
-            if effect.attempt > 1:  # The first one has logged the stack.
-                return {"error": _text(f"{type(error).__name__}: {error}")}
-            return {"error": _text(_helper._report(error))}
+            return failure(effect, error, _helper._report)
+        return success(it, result)
+
+    def _begin(self, request: Request, effects: ManyEffects, answers: IO[bytes]) -> None:
+        def answer(end: dict[str, Any]) -> None:
+            _send(answers, {"id": request.id, **end})
+
+        effect, it = Effect(_decode(request.effect), request.attempt), None
         try:
-            return {"result": it.write_result(result).decode()}
-        except (TypeError, ValueError, Refused) as error:  # Another try would repeat the effect.
-            return {"result": {"refused": _text(f"done, but {error}")}}
+            it = self._describe("effect", effect.name)
+            args = it.read_args(encode(effect.data))
+        except Exception as error:  # noqa: BLE001 (The class of an argument can raise anything.)
+            answer({"error": short_text(f"{it.name}: {error}" if it else str(error)), "kind": "unfit"})
+        else:
+            effects.begin(Attempt(it, effect, args, request.timeout_ms, answer))
 
 
 def _next_line(requests: BufferedReader) -> bytes:
@@ -299,13 +356,6 @@ def _next_line(requests: BufferedReader) -> bytes:
         if not has_begun:
             _helper._event_loop.wait_for(requests)
     return requests.readline()
-
-
-def _kind(refusal: Refused) -> str:
-    """Clients need not know the classes of the DB-API."""
-    if type(refusal).__module__ == f"{__package__}.dbapi":
-        return (ConstraintFailed if isinstance(refusal, ConstraintFailed) else InvalidValue).__name__
-    return type(refusal).__name__
 
 
 def _is_trouble(error: Exception) -> bool:
@@ -320,10 +370,6 @@ def _report(error: Exception, request: Request) -> str:
         raise error  # The program restarts, and runs it again. About a command, a majority decides.
     _tracebacks.log(error)
     return f"{type(error).__name__}: {error}"
-
-
-def _text(text: str) -> str:
-    return text[:1 << 16].encode(errors="replace").decode()
 
 
 def _send(pipe: IO[bytes], message: dict[str, Any]) -> None:

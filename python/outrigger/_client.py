@@ -9,12 +9,27 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 import msgspec
 
 from ._helper import Client, Refused, Unavailable
-from ._tables import CommandFailed, Reader, Transaction
-from ._types import describe, encode
+from ._tables import (
+    Cancelled,
+    CommandFailed,
+    ConstraintFailed,
+    GivenUp,
+    Reader,
+    TimedOut,
+    Transaction,
+)
+from ._types import InvalidValue, describe, encode
 
 T = TypeVar("T")
 P = ParamSpec("P")
 C = TypeVar("C", bound="Caller")
+
+
+def kind_of(refusal: Refused) -> str:
+    """Clients need not know the classes of the DB-API."""
+    if type(refusal).__module__ == f"{__package__}.dbapi":
+        return (ConstraintFailed if isinstance(refusal, ConstraintFailed) else InvalidValue).__name__
+    return type(refusal).__name__
 
 
 def refusal(reason: str, scope: dict[str, Any]) -> Refused:
@@ -26,11 +41,17 @@ def refusal(reason: str, scope: dict[str, Any]) -> Refused:
         if reason.startswith("no room for writes: "):
             return Unavailable(reason)
         return (CommandFailed if reason.startswith("not applied: ") else Refused)(reason)
+    return named_refusal(name, detail, scope)
+
+
+def named_refusal(name: str, detail: str, scope: dict[str, Any]) -> Refused:
+    """Of several classes with this name, it prefers the class in `scope`."""
     kinds = [Refused]
     for kind in kinds:  # The list grows meanwhile.
         kinds += kind.__subclasses__()
     named = [kind for kind in kinds
              if kind.__name__ == name and kind not in (Unavailable, CommandFailed)]
+    named.sort(key=lambda it: it in (Cancelled, GivenUp, TimedOut))  # A program can have had these names first.
     own: Any = scope[name] if scope.get(name) in named else (*named, Refused)[0]
     if own.__str__ is not Exception.__str__:  # It may read attributes, which have not travelled.
         own = type(name, (own,), {"__str__": Exception.__str__})

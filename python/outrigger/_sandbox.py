@@ -16,7 +16,7 @@ import msgspec
 from ._app import App, Request, _send, read_request
 from ._client import Caller, refusal
 from ._helper import Effect
-from ._tables import EPOCH, MILLISECOND, Reader, Transaction
+from ._tables import EPOCH, MILLISECOND, Reader, Transaction, Workflow
 from ._types import encode
 from ._values import Values
 from .dbapi import SandboxConnection
@@ -42,7 +42,7 @@ class Sandbox(Caller):
             order = shop.call(place, "tea", "ann")
             shop.advance(timedelta(minutes=15))
 
-    The test gets all exceptions of the program, also those of timers.
+    The test gets all exceptions of the program, also those of timers and workflows.
     With `data`, it begins with a copy of a file of `outrigger export`, and runs the newer migrations on that.
     """
 
@@ -108,10 +108,20 @@ class Sandbox(Caller):
         text = self._effect(effect.name).write_result(result).decode() if error is None else None
         self._order(finish={"effect": effect.id, "result": text, "error": error})
 
+    def workflow(self, id: str) -> Workflow | None:
+        """Returns what `db.workflow` would return."""
+        def ask(request: dict[str, Any]) -> Any:
+            self._order(**request)
+            return {"value": msgspec.json.decode(self._last["value"])}
+
+        return Reader(ask, 0).workflow(id)
+
     def upgrade(self, app: App) -> None:
-        """Goes on with another version of the app, and runs its new migrations."""
-        self._order(start=[_declare(app), 0])
-        self._app = app
+        """Goes on with another version of the app, and runs its new migrations.
+
+        If a waiting workflow does not fit the new version, it raises `RuntimeError`, and the old version stays.
+        """
+        self._order(app, start=[_declare(app), 0])
 
     def close(self) -> None:
         if self._node.returncode is None:
@@ -134,7 +144,7 @@ class Sandbox(Caller):
             raise refusal(self._last["refused"], scope)
         return str(self._last["value"])
 
-    def _order(self, **order: Any) -> None:
+    def _order(self, new_app: App | None = None, /, **order: Any) -> None:
         def report(error: Exception, _: Request) -> str:
             raised.append(error)
             return repr(error)
@@ -143,12 +153,15 @@ class Sandbox(Caller):
         assert requests and answers
         _send(answers, order)
         while (request := read_request(requests.readline())).done is None:
-            self._app._run(request, requests, answers, report)
+            (new_app or self._app)._run(request, requests, answers, report)
         done, known = request.done, {it["id"] for it in self._last.get("failed", ())}
         problems = [it["error"] for it in done.get("failed", ()) if it["id"] not in known]
+        if "error" in done and new_app:  # The node's text names the workflow.
+            raise RuntimeError(done["error"]) from (raised[0] if raised else None)
         if "error" in done:
             problems.append(done["error"])
         else:
+            self._app = new_app or self._app
             self._last.clear()  # `with_key` shares it.
             self._last.update(done)
         if raised or problems:

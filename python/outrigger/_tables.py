@@ -5,19 +5,23 @@ from __future__ import annotations
 import contextlib
 import functools
 import random
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
-from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 import msgspec
 
 from ._helper import Effect, Refused
+from ._messages import message_name, write_message
 from ._money import check_values
 from ._parameters import by_position, is_record, places
 from ._types import InvalidValue, describe
 from ._values import Values, from_sql
+
+if TYPE_CHECKING:
+    from ._flow import Flow
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -50,8 +54,35 @@ class QueryFailed(Refused):
     """The query has raised an exception, or has taken too long."""
 
 
+class GivenUp(Refused):
+    """The effect of a step has used up its tries, or has raised `Refused`. It may still have happened."""
+
+
+class TimedOut(Refused):
+    """No message has come before the timeout of `flow.receive`."""
+
+
+class Cancelled(Refused):
+    """A command, an operator or the parent has cancelled the workflow."""
+
+
+class WorkflowExists(Refused):
+    """A workflow with this id runs, or has ended and is still kept."""
+
+
+class NoWorkflow(Refused):
+    """The workflow does not exist or has ended, so nobody would read the message."""
+
+
+class TooManyMessages(Refused):
+    """The workflow has too many messages that it has not received."""
+
+
 class SqlError(Exception):
     """The statement is wrong, or not allowed."""
+
+
+_ERRORS = {it.__name__: it for it in (ConstraintFailed, InvalidValue, WorkflowExists, NoWorkflow, TooManyMessages)}
 
 
 @dataclass(frozen=True)
@@ -60,6 +91,17 @@ class Outcome(Generic[T]):
 
     id: str
     result: T | None
+    error: str | None
+
+
+@dataclass(frozen=True)
+class Workflow:
+    """A workflow as it is now. `result` is plain JSON, and None until `state` is "done"."""
+
+    id: str
+    name: str
+    state: str
+    result: Any
     error: str | None
 
 
@@ -117,6 +159,10 @@ class Reader:
             raise SqlError(f"the statement returns {len(rows)} rows, not one")
         return self._values.from_rows(kind, columns, rows)[0]  # type: ignore[no-any-return]
 
+    def workflow(self, id: str) -> Workflow | None:
+        """Returns None if no workflow has this id, or if the workflow has ended and was deleted."""
+        return msgspec.convert(self._answer({"workflow": _workflow_id(id)})["value"], Workflow | None)
+
     def _rows(self, statement: str, values: Any) -> tuple[list[str], list[tuple[Any, ...]]]:
         answer = self._execute(statement, values)
         return answer["columns"], [*map(from_sql, answer["rows"])]
@@ -157,11 +203,14 @@ class Reader:
                 self._session.close()
 
     def _request(self, request: dict[str, Any]) -> Any:
+        answer = self._answer(request)
+        self._writes += answer.get("changes", 1) > 0
+        return answer
+
+    def _answer(self, request: dict[str, Any]) -> Any:
         answer = self._ask(request)
         if error := answer.get("error"):
-            kinds = {"ConstraintFailed": ConstraintFailed, "InvalidValue": InvalidValue}
-            raise kinds.get(error["kind"], SqlError)(error["detail"])
-        self._writes += answer.get("changes", 1) > 0
+            raise _ERRORS.get(error["kind"], SqlError)(error["detail"])
         return answer
 
 
@@ -237,11 +286,37 @@ class Transaction(Reader):
         """Asks for an effect of the app. It runs after the commit, at least once. Returns its id."""
         return self._plan("effect", effect, args, kwargs)
 
+    # A signature cannot have `id` beside the parameters of the workflow. So with an id, only the run checks them.
+    @overload
+    def start(self, workflow: Callable[Concatenate[Flow, P], Awaitable[object]], /,
+              *args: P.args, **kwargs: P.kwargs) -> str: ...
+    @overload
+    def start(self, workflow: Callable[Concatenate[Flow, P], Awaitable[object]], /,
+              *args: Any, id: str | None, **kwargs: Any) -> str: ...
+    def start(self, workflow: Any, /, *args: Any, id: Any = None, **kwargs: Any) -> str:
+        """Starts a workflow of the app. Returns its id: yours, or a new one. Refuses with `WorkflowExists`."""
+        return self._plan("start", workflow, args, kwargs, **{} if id is None else {"id": _workflow_id(id)})
+
+    def send(self, id: str, message: object) -> None:
+        """Gives a dataclass or a model to the next `flow.receive` of its class. Refuses with `NoWorkflow`."""
+        self._request({"send": message_name(type(message)), "to": _workflow_id(id), "args": write_message(message)})
+
+    def cancel_workflow(self, id: str) -> bool:
+        """Raises `Cancelled` in a workflow, once. False if it has ended, does not exist, or was cancelled before."""
+        return bool(self._request({"cancel_workflow": _workflow_id(id)})["value"])
+
     def _plan(self, kind: str, function: Callable[..., object], args: tuple[Any, ...],
-              kwargs: dict[str, Any], **more: int) -> str:
+              kwargs: dict[str, Any], **more: object) -> str:
         if kind not in (plan := self._plans.get(function, {})):
-            raise TypeError(f"{getattr(function, '__name__', function)} needs @app.{kind}")
+            decorator = "workflow" if kind == "start" else kind
+            raise TypeError(f"{getattr(function, '__name__', function)} needs @app.{decorator}")
         json = describe(function, 1, self._values.is_checked).write_args(
             args, kwargs, is_exact=self._values.is_exact)
         describe(function, 1, self._values.is_checked).read_args(json)  # A mistake shows now, and not when it is due.
         return str(self._request({**plan, **more, "args": msgspec.Raw(json)})["value"])
+
+
+def _workflow_id(id: object) -> str:
+    if not isinstance(id, str):
+        raise TypeError(f'the id of a workflow is a text, such as "order/7", not {id!r}')
+    return id

@@ -35,6 +35,11 @@ def encode(value: Any, order: Any = None) -> bytes:
         raise InvalidValue("a text has half of a surrogate pair") from None
 
 
+def short_text(text: str) -> str:
+    """Returns a text that an answer can hold."""
+    return text[:1 << 16].encode(errors="replace").decode()
+
+
 def _contents(value: Any) -> Any:
     if hasattr(value, "_mapping"):
         return tuple(value)
@@ -80,6 +85,7 @@ class Function:
         if len(parameters) < given:
             raise TypeError(f"{self.name} needs {given} parameter(s) before its arguments")
         self.signature = inspect.Signature(parameters[given:])
+        self.positional = [it.name for it in parameters[given:] if it.kind == it.POSITIONAL_OR_KEYWORD]
         self.flaws: list[str] = []  # The constraints that nothing checks.
         self.schemas: dict[str, Any] = {}  # Of its models.
         self._models: dict[str, Modelled] = {}

@@ -1,0 +1,145 @@
+"""What a workflow can do. A step only describes itself: the replay checks it, where the workflow cannot catch an error."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Coroutine, Generator
+from datetime import datetime, timedelta
+from typing import Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, overload
+
+import msgspec
+
+from ._helper import Effect
+from ._tables import EPOCH, MILLISECOND, Transaction
+
+T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
+A = TypeVar("A")
+B = TypeVar("B")
+C = TypeVar("C")
+D = TypeVar("D")
+E = TypeVar("E")
+P = ParamSpec("P")
+_NOTHING: dict[str, Any] = {}
+
+
+class Refusal(msgspec.Struct, gc=False):
+    kind: str = ""
+    detail: str = ""
+
+
+class StoredStep(msgspec.Struct, gc=False):
+    kind: str
+    name: str = ""
+    args: msgspec.Raw = msgspec.Raw(b"{}")
+    value: msgspec.Raw = msgspec.Raw(b"null")
+    refused: Refusal | None = None
+
+
+class Wait(msgspec.Struct, gc=False):
+    steps: list[StoredStep]
+    first: bool = False
+    ended_ms: int | None = None
+    winner: int | None = None
+
+
+class Journal(msgspec.Struct):
+    id: str = ""
+    started_ms: int = 0
+    changes: list[str] = []
+    waits: list[Wait] = []
+
+
+class Step(Generic[T_co]):
+    """Nothing happens until the workflow awaits it, or gives it to `flow.all` or `flow.first`."""
+
+    __slots__ = ("_args", "_kind", "_kwargs", "_target")
+
+    def __init__(self, flow: Flow, kind: str, target: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        self._kind, self._target, self._args, self._kwargs = kind, target, args, kwargs
+        flow._unawaited[self] = True
+
+    def __await__(self) -> Generator[Any, Any, T_co]:
+        return (yield self)  # type: ignore[no-any-return]
+
+    def __repr__(self) -> str:
+        return f"flow.{self._kind}({getattr(self._target, '__name__', '…')})"
+
+
+class Flow:
+    """One workflow. Its function runs again from the beginning at each wake-up, so it must ask for the same steps."""
+
+    def __init__(self, journal: Journal) -> None:
+        self.id = journal.id
+        self._journal = journal
+        self._passed = 0  # The number of waits whose outcome the function has got.
+        self._changes: dict[str, bool] = {}
+        self._unawaited: dict[Step[Any], bool] = {}
+
+    @property
+    def now(self) -> datetime:
+        """When the last step has ended, in UTC. Before the first step, when the workflow has begun."""
+        ended_ms = self._journal.waits[self._passed - 1].ended_ms if self._passed else None
+        return EPOCH + (self._journal.started_ms if ended_ms is None else ended_ms) * MILLISECOND
+
+    def call(self, command: Callable[Concatenate[Transaction, P], T], /,
+             *args: P.args, **kwargs: P.kwargs) -> Step[T]:
+        """Runs a command or a timer of the app, exactly once. Raises its `Refused`."""
+        return Step(self, "call", command, args, kwargs)
+
+    @overload
+    def effect(self, effect: Callable[Concatenate[Effect, P], Coroutine[Any, Any, T]], /,
+               *args: P.args, **kwargs: P.kwargs) -> Step[T]: ...
+    @overload
+    def effect(self, effect: Callable[Concatenate[Effect, P], T], /,
+               *args: P.args, **kwargs: P.kwargs) -> Step[T]: ...
+    def effect(self, effect: Any, /, *args: Any, **kwargs: Any) -> Step[Any]:
+        """Runs an effect of the app, at least once. Raises `GivenUp`; the effect may still have happened."""
+        return Step(self, "effect", effect, args, kwargs)
+
+    def sleep(self, delay: timedelta) -> Step[None]:
+        """Waits by the cluster's time. A delay is rounded up to milliseconds, and a negative delay counts as 0."""
+        return Step(self, "sleep", None, (delay,), _NOTHING)
+
+    def receive(self, kind: type[T], /, timeout: timedelta | None = None) -> Step[T]:
+        """Waits for the next message of `tx.send` that has this class. Raises `TimedOut`."""
+        return Step(self, "receive", kind, () if timeout is None else (timeout,), _NOTHING)
+
+    def child(self, workflow: Callable[Concatenate[Flow, P], Awaitable[T]], /,
+              *args: P.args, **kwargs: P.kwargs) -> Step[T]:
+        """Starts another workflow, and waits for its result. Raises its `Refused`."""
+        return Step(self, "child", workflow, args, kwargs)
+
+    @overload
+    def all(self, a: Step[A], /) -> Step[tuple[A]]: ...
+    @overload
+    def all(self, a: Step[A], b: Step[B], /) -> Step[tuple[A, B]]: ...
+    @overload
+    def all(self, a: Step[A], b: Step[B], c: Step[C], /) -> Step[tuple[A, B, C]]: ...
+    @overload
+    def all(self, a: Step[A], b: Step[B], c: Step[C], d: Step[D], /) -> Step[tuple[A, B, C, D]]: ...
+    @overload
+    def all(self, a: Step[A], b: Step[B], c: Step[C], d: Step[D], e: Step[E], /) -> Step[tuple[A, B, C, D, E]]: ...
+    @overload
+    def all(self, *steps: Step[T]) -> Step[tuple[T, ...]]: ...
+    def all(self, *steps: Step[Any]) -> Step[Any]:
+        """Runs the steps at the same time. When all have ended, it raises the refusal of the first step that has one."""
+        return Step(self, "all", None, steps, _NOTHING)
+
+    @overload
+    def first(self, a: Step[A], b: Step[B], /) -> Step[tuple[int, A | B]]: ...
+    @overload
+    def first(self, a: Step[A], b: Step[B], c: Step[C], /) -> Step[tuple[int, A | B | C]]: ...
+    @overload
+    def first(self, *steps: Step[T]) -> Step[tuple[int, T]]: ...
+    def first(self, *steps: Step[Any]) -> Step[Any]:
+        """Returns the position, from 0, and the result of the step that ends first. It cancels the other steps."""
+        return Step(self, "first", None, steps, _NOTHING)
+
+    def changed(self, name: str) -> bool:
+        """False for a workflow that had passed this place before the code had this call."""
+        is_new = name in self._journal.changes or self._passed == len(self._journal.waits)
+        return self._changes.setdefault(name, is_new)
+
+    def again(self, /, *args: Any, **kwargs: Any) -> Step[NoReturn]:
+        """Begins this workflow again, with these arguments and an empty journal. Its id and its unread messages stay."""
+        return Step(self, "again", None, args, kwargs)

@@ -1,0 +1,110 @@
+"""Compares the steps of a workflow with its journal, writes new steps, and reads their outcomes."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+import msgspec
+
+from ._client import named_refusal
+from ._flow import Refusal, Step, StoredStep
+from ._helper import Refused
+from ._messages import message_name, read_message
+from ._tables import MILLISECOND, Cancelled, GivenUp, TimedOut
+from ._types import Function, describe
+
+# pyright: reportPrivateUsage=false
+
+Plans = dict[Any, dict[str, Any]]
+# For each kind of step with a function: the key of its name in the plan, and its decorator.
+_FUNCTIONS = {"call": ("timer", "@app.command or @app.timer"), "effect": ("effect", "@app.effect"),
+              "child": ("start", "@app.workflow")}
+_OF_THE_NODE: dict[str, type[Refused]] = {it.__name__: it for it in (Cancelled, GivenUp, TimedOut)}
+_encode = msgspec.json.Encoder().encode
+
+
+def matches(step: Step[Any], stored: StoredStep, plans: Plans) -> bool:
+    """Durations are not compared, so that a version can change them."""
+    if step._kind != stored.kind or _name(step, plans) != stored.name:
+        return False
+    if step._kind not in _FUNCTIONS:
+        return True
+    function = describe(step._target, 1, True)
+    return _is_same_json(function, step, stored) or _is_same_meaning(function, step, stored)
+
+
+def write(step: Step[Any], plans: Plans) -> dict[str, Any]:
+    written: dict[str, Any] = {"kind": step._kind, "name": _name(step, plans), "args": {}}
+    if step._kind in _FUNCTIONS:
+        written["args"] = write_args(describe(step._target, 1, True), step)
+    elif step._args:
+        if not isinstance(delay := step._args[0], timedelta):
+            raise TypeError(f"it needs a timedelta, such as timedelta(seconds=30), not {delay!r}")
+        # Rounded up, or a loop that sleeps until a deadline would never reach the deadline.
+        written["after_ms"] = max(-(-delay // MILLISECOND), 0)
+    if step._kind == "effect":
+        written.update((key, it) for key, it in plans[step._target].items() if key != "effect" and it is not None)
+    return written
+
+
+def write_args(function: Function, step: Step[Any]) -> msgspec.Raw:
+    json = function.write_args(step._args, step._kwargs)
+    function.read_args(json)  # A mistake shows here, and not when the step runs.
+    return msgspec.Raw(json)
+
+
+def read_value(step: Step[Any], stored: StoredStep) -> Any:
+    if step._kind == "sleep":
+        return None
+    try:
+        if step._kind == "receive":
+            return read_message(step._target, bytes(stored.value))
+        return describe(step._target, 1, True).read_result(bytes(stored.value))
+    except Exception as error:  # noqa: BLE001 (The class of a result can raise anything.)
+        raise TypeError(f"its result in the journal does not fit the present type: {error}. "
+                        "Choose a type that can also read the old results") from None
+
+
+def read_refusal(step: Step[Any], refused: Refusal) -> Refused:
+    # A command or a child can raise a class of the program that has the name of one of ours.
+    if refused.kind == "Cancelled" or refused.kind in _OF_THE_NODE and step._kind not in ("call", "child"):
+        return _OF_THE_NODE[refused.kind](refused.detail)
+    return named_refusal(refused.kind, refused.detail, getattr(step._target, "__globals__", {}))
+
+
+def _name(step: Step[Any], plans: Plans) -> str:
+    if step._kind not in _FUNCTIONS:
+        return message_name(step._target) if step._kind == "receive" else ""
+    key, decorator = _FUNCTIONS[step._kind]
+    plan = plans.get(step._target, ()) if callable(step._target) else ()
+    if key in plan:
+        return plan[key]  # type: ignore[no-any-return, call-overload]
+    name = getattr(step._target, "__name__", repr(step._target))
+    for kind, (key, own) in _FUNCTIONS.items():
+        if key in plan:
+            raise TypeError(f"{name} has {own}, so write flow.{kind}({name}, …)")
+    raise TypeError(f"it needs a function with {decorator}, and then its arguments, but has got {name}")
+
+
+def _is_same_json(function: Function, step: Step[Any], stored: StoredStep) -> bool:
+    """Most steps of a replay end here. It checks no type, because the stored arguments were checked."""
+    values = dict(zip(function.positional, step._args), **step._kwargs)
+    try:
+        return len(values) == len(step._args) + len(step._kwargs) and msgspec.Raw(_encode(values)) == stored.args
+    except (TypeError, ValueError):  # Such as a model of pydantic.
+        return False
+
+
+def _is_same_meaning(function: Function, step: Step[Any], stored: StoredStep) -> bool:
+    """A new argument with a default matches, and so does another order of keys or of a set."""
+    json = function.write_args(step._args, step._kwargs)
+    if msgspec.Raw(json) == stored.args:
+        return True
+    new = function.read_args(json)
+    try:
+        old = function.read_args(stored.args)
+    except (msgspec.ValidationError, Refused):
+        return False
+    # Not every class can compare its objects.
+    return old == new or function.write_args((), old, "deterministic") == function.write_args((), new, "deterministic")
