@@ -55,19 +55,25 @@ class _Replay:
 
     def _drive(self) -> dict[str, Any]:
         flow, waits = self._flow, self._flow._journal.waits
-        value, refusal = None, None
+        value, refusal, unawaited = None, None, flow._unawaited
         while True:
             try:
                 asked = self._body.send(value) if refusal is None else self._body.throw(refusal)
             except BaseException as end:  # noqa: BLE001 (It reports whatever the program raises.)
                 return self._end(end)
+            wait = waits[flow._passed] if flow._passed < len(waits) else None
+            if wait and type(asked) is Step and len(unawaited) == 1 and asked in unawaited and not self._mistakes:
+                value, refusal = _steps.usual_value(asked, wait, self._plans), None
+                if value is not _steps.UNUSUAL:
+                    unawaited.clear()
+                    flow._passed += 1
+                    continue
             steps = self._take(asked)
             if asked._kind == "again":
                 return {"again": self._checked(asked, _steps.write_args, self._function, asked)}
             if not steps:
                 value, refusal = (), None
                 continue
-            wait = waits[flow._passed] if flow._passed < len(waits) else None
             is_first = asked._kind == "first"
             if wait is None or not self._matches(steps, is_first, wait):
                 return self._wait(steps, is_first)

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from ._client import named_refusal
-from ._flow import Refusal, Step, StoredStep
+from ._flow import Refusal, Step, StoredStep, Wait
 from ._helper import Refused
 from ._messages import message_name, read_message
 from ._tables import MILLISECOND, Cancelled, GivenUp, TimedOut
@@ -22,16 +22,33 @@ _FUNCTIONS = {"call": ("timer", "@app.command or @app.timer"), "effect": ("effec
               "child": ("start", "@app.workflow")}
 _OF_THE_NODE: dict[str, type[Refused]] = {it.__name__: it for it in (Cancelled, GivenUp, TimedOut)}
 _encode = msgspec.json.Encoder().encode
+UNUSUAL = object()
+
+
+def usual_value(step: Step[Any], wait: Wait, plans: Plans) -> Any:
+    """A shortcut for most waits of a replay: one function, the same bytes as its arguments, and a value.
+
+    It returns `UNUSUAL` for all other waits, and leaves errors to the other functions of this module.
+    """
+    try:
+        (stored,), kind, args, kwargs = wait.steps, step._kind, step._args, step._kwargs
+        if (kind != stored.kind or kind not in _FUNCTIONS or stored.refused or wait.first or wait.ended_ms is None
+                or plans[step._target][_FUNCTIONS[kind][0]] != stored.name):
+            return UNUSUAL
+        function = describe(step._target, 1, True)
+        values = dict(zip(function.positional, args), **kwargs)
+        if len(values) == len(args) + len(kwargs) and _encode(values) == bytes(stored.args):
+            return function.read_result(bytes(stored.value))
+    except Exception:  # noqa: BLE001, S110
+        pass
+    return UNUSUAL
 
 
 def matches(step: Step[Any], stored: StoredStep, plans: Plans) -> bool:
     """Durations are not compared, so that a version can change them."""
     if step._kind != stored.kind or _name(step, plans) != stored.name:
         return False
-    if step._kind not in _FUNCTIONS:
-        return True
-    function = describe(step._target, 1, True)
-    return _is_same_json(function, step, stored) or _is_same_meaning(function, step, stored)
+    return step._kind not in _FUNCTIONS or _has_same_args(describe(step._target, 1, True), step, stored)
 
 
 def write(step: Step[Any], plans: Plans) -> dict[str, Any]:
@@ -87,16 +104,7 @@ def _name(step: Step[Any], plans: Plans) -> str:
     raise TypeError(f"it needs a function with {decorator}, and then its arguments, but has got {name}")
 
 
-def _is_same_json(function: Function, step: Step[Any], stored: StoredStep) -> bool:
-    """Most steps of a replay end here. It checks no type, because the stored arguments were checked."""
-    values = dict(zip(function.positional, step._args), **step._kwargs)
-    try:
-        return len(values) == len(step._args) + len(step._kwargs) and msgspec.Raw(_encode(values)) == stored.args
-    except (TypeError, ValueError):  # Such as a model of pydantic.
-        return False
-
-
-def _is_same_meaning(function: Function, step: Step[Any], stored: StoredStep) -> bool:
+def _has_same_args(function: Function, step: Step[Any], stored: StoredStep) -> bool:
     """A new argument with a default matches, and so does another order of keys or of a set."""
     json = function.write_args(step._args, step._kwargs)
     if msgspec.Raw(json) == stored.args:
