@@ -1,0 +1,402 @@
+"""Workflows on the node's real code. Needs `outrigger` on the path."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from decimal import Decimal
+from pathlib import Path
+from textwrap import indent
+from typing import Any
+
+import msgspec
+import pytest
+
+import outrigger
+from outrigger import (
+    App,
+    Cancelled,
+    Effect,
+    GivenUp,
+    NotFound,
+    NoWorkflow,
+    Refused,
+    Sandbox,
+    TimedOut,
+    TooManyMessages,
+    Transaction,
+    Workflow,
+    WorkflowExists,
+)
+
+MANUAL = (Path(__file__).resolve().parents[1] / "docs/workflows.md").read_text()
+FIRST, COMPENSATION, PERSON, CHANGE, TEST = re.findall(r"```python\n(.*?)```", MANUAL, re.DOTALL)
+MIGRATIONS = {"1": "CREATE TABLE done (what TEXT); CREATE TABLE orders (id INTEGER PRIMARY KEY, item TEXT)"}
+DAY = timedelta(days=1)
+LATER = "await flow.sleep(DAY)"
+
+
+@dataclass
+class Shipped:
+    parcel: int = 0
+
+
+class Priced(msgspec.Struct):
+    price: Decimal
+    at: datetime
+
+
+class SoldOut(Refused):
+    pass
+
+
+def note(tx: Transaction, what: str) -> int:
+    return tx.one(int, "INSERT INTO done VALUES (?) RETURNING rowid", what)
+
+
+def reserve(tx: Transaction, order: int) -> None:
+    note(tx, "reserve")
+    if order == 0:
+        raise SoldOut("no tea")
+
+
+def release(tx: Transaction, order: int) -> None:
+    note(tx, "release")
+
+
+def charge(effect: Effect, order: int) -> str:
+    raise AssertionError
+
+
+async def refund(effect: Effect, order: int) -> None: ...
+def check_fraud(effect: Effect, order: int) -> None: ...
+def ask_for_review(effect: Effect, order: int) -> None: ...
+
+
+def version(body: str, more: str = "", decorator: str = "@app.workflow") -> Any:
+    """Returns the names of a program whose workflow `checkout` has this body."""
+    app = App("shop", MIGRATIONS, times="sqlite")
+    names: dict[str, Any] = {**vars(outrigger), **globals(), "app": app}
+    if "def reserve" not in more:
+        app.command(reserve)
+    for timer in note, release:
+        app.timer(timer)
+    for effect in charge, refund, check_fraud, ask_for_review:
+        app.effect(tries=3)(effect)
+    workflow = f"{decorator}\nasync def checkout(flow: Flow, order: int):\n{indent(body, '    ')}\n" if body else ""
+    exec(f"""{workflow}{more}
+@app.command
+def do(tx: Transaction, code: str):
+    return eval(code)""", names)  # noqa: S102
+    return names
+
+
+class Shop(Sandbox):
+    def do(self, code: str) -> Any:
+        return self.call(self._app._functions["do"][1], code)
+
+    def start(self, order: int = 7) -> "Shop":
+        self.do(f"tx.start(checkout, {order}, id='w')")
+        return self
+
+    def change(self, body: str, more: str = "") -> None:
+        self.upgrade(version(body, more)["app"])
+
+    @property
+    def done(self) -> list[str]:
+        return [it for (it,) in self.sql("SELECT what FROM done")]
+
+    @property
+    def waiting(self) -> list[str]:
+        return [it.name for it in self.effects]
+
+    @property
+    def end(self) -> tuple[str, Any] | None:
+        found = self.workflow("w")
+        return found and (found.state, found.result)
+
+
+@pytest.fixture
+def shop_with() -> Iterator[Any]:
+    shops: list[Shop] = []
+
+    def open_shop(*program: str) -> Shop:
+        shops.append(Shop(version(*program)["app"]))
+        return shops[-1]
+
+    yield open_shop
+    for it in shops:
+        it.close()
+
+
+def test_first_workflow_of_the_manual_passes_its_test() -> None:
+    names = version("", FIRST)
+    exec(TEST + indent("""
+shop.finish(shop.effects[0])
+assert shop.query(progress, order) == "done" and shop.query(progress, 99) is None
+assert shop.workflow("order/1") == Workflow("order/1", "checkout", "done", "receipt-1", None)
+""", "    "), {**names, "Workflow": Workflow})  # noqa: S102
+
+
+def test_approval_of_the_manual_names_its_caller() -> None:
+    program, wait = PERSON.split("# in the workflow:\n")
+    names = version(f"{wait}return approval.by", program)
+    with Shop(names["app"]) as shop:
+        shop.do("tx.start(checkout, 7, id='order/7')")
+        shop.caller = "ann"
+        shop.call(names["approve"], 7)
+        assert shop.workflow("order/7") == Workflow("order/7", "checkout", "done", "ann", None)
+
+
+@pytest.mark.parametrize("error", [GivenUp, TimedOut])
+def test_compensation_of_the_manual_follows_each_refusal(shop_with: Any, error: type) -> None:
+    shop = shop_with(COMPENSATION).start()
+    shop.finish(shop.effects[0], "receipt", error="no money" if error is GivenUp else None)
+    shop.advance(3 * DAY)
+    assert (shop.done, shop.waiting) == (["reserve", "release"], ["refund"])
+    shop.finish(shop.effects[0])
+    assert shop.end == ("refused", None)
+
+
+@pytest.mark.parametrize("error", [None, "no money"])
+def test_cancellation_waits_for_the_charge_and_spares_the_compensation(shop_with: Any, error: str | None) -> None:
+    shop = shop_with(COMPENSATION).start()
+    assert [shop.do("tx.cancel_workflow('w')") for _ in range(2)] == [True, False]
+    assert (shop.done, shop.waiting) == (["reserve"], ["charge"])
+    shop.finish(shop.effects[0], "receipt", error=error)
+    assert (shop.done, shop.waiting) == (["reserve", "release"], ["refund"])
+    shop.finish(shop.effects[0])
+    assert shop.end == ("cancelled", None)
+    assert not shop.do("tx.cancel_workflow('w') or tx.cancel_workflow('nobody')")
+
+
+def test_cancellation_during_compensation_comes_at_the_next_sleep(shop_with: Any) -> None:
+    shop = shop_with(COMPENSATION.replace("    raise", f"    await flow.call(note, 'refunded')\n{LATER}")).start()
+    shop.finish(shop.effects[0], error="no money")
+    assert shop.do("tx.cancel_workflow('w')")
+    shop.finish(shop.effects[0])
+    assert (shop.done, shop.end) == (["reserve", "release", "refunded"], ("cancelled", None))
+
+
+def test_workflow_can_go_on_after_a_cancellation(shop_with: Any) -> None:
+    shop = shop_with(f"try: {LATER}\nexcept Cancelled: {LATER}\nreturn 'spared'").start()
+    shop.do("tx.cancel_workflow('w')")
+    shop.advance(DAY)
+    assert shop.end == ("done", "spared") and issubclass(Cancelled, Refused)
+
+
+@pytest.mark.parametrize(("step", "kind"), [("reserve, 0", SoldOut), ("find", NotFound)])
+def test_refused_command_changes_nothing_and_keeps_its_class(shop_with: Any, step: str, kind: type) -> None:
+    find = "@app.timer\ndef find(tx): return tx.one(int, 'DELETE FROM done RETURNING 1')"
+    shop = shop_with(f"try: await flow.call({step})\nexcept {kind.__name__}: return 'caught'", find).start()
+    assert (shop.done, shop.end) == ([], ("done", "caught"))
+
+
+def test_exception_stops_the_workflow_until_the_next_version(shop_with: Any) -> None:
+    body = "await flow.call(note, 'a')\ntry: await flow.call(reserve, order)\nexcept BaseException: return 'caught'"
+    shop = shop_with(body, "@app.command\ndef reserve(tx, order: int): note(tx, 'lost'), 1 / 0")
+    with pytest.raises(ZeroDivisionError):
+        shop.start()
+    assert (shop.done, shop.end) == (["a"], ("failed", None))
+    shop.change(body)
+    shop.advance(timedelta())
+    assert (shop.done, shop.end) == (["a", "reserve"], ("done", None))
+
+
+def test_forgotten_await_stops_the_workflow_before_the_next_step(shop_with: Any) -> None:
+    shop = shop_with("flow.call(reserve, order)\nawait flow.effect(charge, order)")
+    with pytest.raises(TypeError, match="not awaited"):
+        shop.start()
+    assert (shop.done, shop.waiting, shop.end) == ([], [], ("failed", None))
+
+
+def test_finally_acts_once_when_the_workflow_gets_there(shop_with: Any) -> None:
+    shop = shop_with(f"try: {LATER}\nfinally: await flow.call(release, order)").start()
+    assert shop.done == []
+    shop.advance(DAY)
+    assert shop.done == ["release"]
+
+
+def test_version_with_the_clock_in_a_workflow_is_refused(shop_with: Any) -> None:
+    with pytest.raises(TypeError, match="calls datetime.now, but .* Write flow.now"):
+        shop_with("return datetime.now()")
+
+
+def test_id_is_taken_until_the_ended_workflow_is_deleted(shop_with: Any) -> None:
+    shop = shop_with(LATER, "", "@app.workflow(keep=2 * DAY)").start()
+    for state in "running", "done", "done":
+        assert shop.end == (state, None)
+        with pytest.raises(WorkflowExists):
+            shop.start()
+        shop.advance(DAY)
+    shop.advance(timedelta(hours=1))
+    assert shop.end is None
+    assert shop.start().end == ("running", None)
+
+
+def test_start_makes_up_ids_and_is_undone_with_its_command(shop_with: Any) -> None:
+    shop = shop_with(LATER)
+    ids = shop.do("[tx.start(checkout, 1), tx.start(checkout, order=1)]")
+    assert len({shop.workflow(it).id for it in ids}) == 2
+    for code, error, text in [
+        ("tx.start(checkout, 1, id='w') and reserve(tx, 0)", SoldOut, "no tea"),
+        ("tx.start(reserve, 1, id='w')", TypeError, "reserve needs @app.workflow"),
+        ("tx.start(checkout, 'one', id='w')", msgspec.ValidationError, "Expected `int`"),
+        ("tx.start(checkout, 1, id=1)", TypeError, "the id of a workflow is a text"),
+        ("tx.send('w', Shipped)", TypeError, "it needs a dataclass"),
+        ("tx.send('w', Shipped('one'))", msgspec.ValidationError, "Expected `int`"),
+    ]:
+        with pytest.raises(error, match=text):
+            shop.do(code)
+    assert shop.end is None
+
+
+def test_message_is_kept_before_its_wait_and_after_its_timeout(shop_with: Any) -> None:
+    shop = shop_with(f"""{LATER}
+early = await flow.receive(Shipped, timeout=DAY)
+try: await flow.receive(Shipped, timeout=DAY)
+except TimedOut: {LATER}
+return early.parcel, (await flow.receive(Shipped)).parcel, flow.now""").start()
+    shop.do("tx.send('w', Shipped(1))")
+    shop.advance(2 * DAY)
+    shop.do("tx.send('w', Shipped(2))")
+    shop.advance(5 * DAY)
+    assert shop.end == ("done", [1, 2, "2026-01-04T00:00:00Z"])
+
+
+def test_message_that_nobody_would_read_is_refused(shop_with: Any) -> None:
+    shop = shop_with(LATER).start()
+    with pytest.raises(TooManyMessages):
+        shop.do("[tx.send('w', Shipped()) for tx in [tx] * 20_000]")
+    shop.advance(DAY)
+    for id in "w", "nobody":
+        with pytest.raises(NoWorkflow):
+            shop.do(f"tx.send({id!r}, Shipped())")
+
+
+def test_messages_keep_their_types(shop_with: Any) -> None:
+    pytest.importorskip("pydantic")
+    card = "import pydantic\nclass Card(pydantic.BaseModel):\n    digits: pydantic.SecretStr"
+    shop = shop_with("""card, priced = await flow.all(flow.receive(Card), flow.receive(Priced))
+return card.digits.get_secret_value(), repr(priced.price), priced.at == flow.now""", card).start()
+    shop.do("tx.send('w', Priced(Decimal('4.10'), tx.now)), tx.send('w', Card(digits='42'))")
+    assert shop.end == ("done", ["42", "Decimal('4.10')", True])
+
+
+def test_all_runs_its_steps_at_once_and_refuses_when_all_have_ended(shop_with: Any) -> None:
+    both = "await flow.all(flow.effect(charge, 1), flow.call(note, 'a'), flow.effect(charge, 2))"
+    shop = shop_with(f"results = {both}\ntry: {both}\nexcept GivenUp: return results").start()
+    for effect in reversed(shop.effects):
+        shop.finish(effect, f"receipt-{effect['order']}")
+    shop.finish(shop.effects[0], error="no money")
+    assert shop.end == ("running", None)
+    shop.finish(shop.effects[0], "")
+    assert shop.end == ("done", ["receipt-1", 1, "receipt-2"])
+
+
+@pytest.mark.parametrize(("days", "result"), [(0, [0, {"parcel": 5}]), (1, [1, None])])
+def test_first_returns_its_winner_and_cancels_the_others(shop_with: Any, days: int, result: Any) -> None:
+    shop = shop_with("won = await flow.first(flow.receive(Shipped), flow.sleep(DAY))\n"
+                     "await flow.sleep(3 * DAY)\nreturn won").start()
+    shop.advance(days * DAY)
+    shop.do("tx.send('w', Shipped(5))")
+    shop.advance(2 * DAY)
+    assert shop.end == ("running", None)
+    shop.advance(DAY)
+    assert shop.end == ("done", result)
+
+
+PARCEL = """@app.workflow
+async def parcel(flow: Flow, order: int) -> Shipped:
+    await flow.call(reserve, order)
+    try:
+        await flow.sleep(order * DAY)
+    except Cancelled:
+        await flow.call(release, order)
+        raise
+    return Shipped(order)"""
+
+
+def test_child_gives_its_result_or_its_refusal(shop_with: Any) -> None:
+    shop = shop_with("try: await flow.child(parcel, 0)\nexcept SoldOut: pass\n"
+                     "return [it.parcel for it in await flow.all(*(flow.child(parcel, n) for n in (2, 1)))]", PARCEL).start()
+    shop.advance(2 * DAY)
+    assert shop.end == ("done", [2, 1])
+
+
+def test_child_that_loses_or_whose_parent_is_cancelled_compensates(shop_with: Any) -> None:
+    shop = shop_with("await flow.first(flow.child(parcel, 5), flow.sleep(DAY))\nawait flow.child(parcel, 5)", PARCEL).start()
+    shop.advance(DAY)
+    shop.do("tx.cancel_workflow('w')")
+    assert (shop.done, shop.end) == (["reserve", "release"] * 2, ("cancelled", None))
+
+
+def test_again_keeps_the_id_and_the_unread_messages(shop_with: Any) -> None:
+    shop = shop_with(f"""{LATER}
+if order < 9: await flow.again(order + 1)
+return flow.id, order, (await flow.receive(Shipped)).parcel""").start()
+    shop.do("tx.send('w', Shipped(5))")
+    shop.advance(2 * DAY)
+    assert shop.sql("SELECT count(*) FROM outrigger_steps") == [(1,)]
+    shop.advance(DAY)
+    assert shop.end == ("done", ["w", 9, 5])
+
+
+def test_journal_ends_at_1000_steps(shop_with: Any) -> None:
+    shop = shop_with(f"for _ in range(10): await flow.all(*(flow.call(note, 'a') for _ in range(100)))\n{LATER}")
+    with pytest.raises(RuntimeError, match="again"):
+        shop.start().advance(DAY)
+    assert (len(shop.done), shop.end) == (1000, ("failed", None))
+
+
+STEPS = ["await flow.call(reserve, order)", "await flow.call(note, 'a')", LATER, "await flow.call(release, order)"]
+RESERVE = "@app.command\ndef reserve(tx: Transaction, order: int{}: ..."
+
+
+@pytest.mark.parametrize(("steps", "more"), [
+    ([STEPS[1], STEPS[0], *STEPS[2:]], ""),
+    (STEPS[1:], ""),
+    (STEPS[:2], ""),
+    (["await flow.effect(check_fraud, order)", *STEPS], ""),
+    (["await flow.call(reserve, order + 1)", *STEPS[1:]], ""),
+    (STEPS, RESERVE.format(") -> int")),
+    (["1 / 0"], ""),
+    ([], ""),
+], ids=["reordered", "removed", "shorter", "added", "arguments", "result", "exception", "gone"])
+def test_upgrade_that_a_waiting_workflow_does_not_fit_is_refused(shop_with: Any, steps: list[str], more: str) -> None:
+    shop = shop_with("\n".join(STEPS)).start()
+    with pytest.raises(RuntimeError, match="checkout"):
+        shop.change("\n".join(steps), more)
+    shop.advance(DAY)
+    assert (shop.done, shop.end) == (["reserve", "a", "release"], ("done", None))
+
+
+def test_upgrade_may_change_delays_defaults_and_later_steps(shop_with: Any) -> None:
+    shop = shop_with("\n".join(STEPS)).start()
+    steps = ["await flow.call(reserve, order, fast=False)", STEPS[1], "await flow.sleep(9 * DAY)", "return 'new'"]
+    shop.change("\n".join(steps), RESERVE.format(", fast: bool = False) -> None"))
+    shop.advance(DAY)
+    assert shop.end == ("done", "new")
+
+
+def test_changed_of_the_manual_keeps_both_ways_and_blocks_a_rollback(shop_with: Any) -> None:
+    old = CHANGE.splitlines()[-1]
+    shop = shop_with(old).start()
+    shop.change(CHANGE)
+    shop.change(old)  # No workflow has taken the new way yet.
+    shop.change(CHANGE)
+    shop.do("tx.start(checkout, 8)")
+    assert shop.waiting == ["charge", "check_fraud"]
+    shop.finish(shop.effects[1])
+    shop.finish(shop.effects[0], "receipt")
+    assert (shop.end, shop.waiting) == (("done", None), ["charge"])
+    with pytest.raises(RuntimeError, match="checkout"):
+        shop.change(old)
+    shop.change(f"await flow.effect(check_fraud, order)\n{old}")  # No workflow takes the old way any more.
+
+
+def test_outcome_of_an_effect_also_runs_for_a_step(shop_with: Any) -> None:
+    outcome = "@app.outcome(charge)\ndef charged(tx, outcome, order: int): note(tx, outcome.result)"
+    shop = shop_with("return await flow.effect(charge, order)", outcome).start()
+    shop.finish(shop.effects[0], "receipt")
+    assert (shop.done, shop.end) == (["receipt"], ("done", "receipt"))
