@@ -1,14 +1,15 @@
 """Runs the cases that the package for TypeScript passes, too. Needs `outrigger` on the path.
 
 A case is a list of steps in one sandbox. A step does one of `call`, `query`, `sql`, `advance` (ms),
-`finish` (the position of a waiting effect) and `upgrade` (to the next version, or to a named app); or it lists the waiting `effects`. It ends
-with a value (`gives`), a refusal (`refused`, and a pattern for its `text`), or another exception
-(`throws`, a pattern). typescript/test/notes.js is the twin of the program here.
+`finish` (the position of a waiting effect) and `upgrade` (to the next version, or to a named app); or it lists the waiting `effects`,
+or the state and the result of a `workflow`. It ends with a value (`gives`), a refusal (`refused`, and a pattern for its `text`),
+or another exception (`throws`, a pattern). typescript/test/notes.js is the twin of the program here.
 """
 
 import contextlib
 import json
 import math
+from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any, TypedDict
@@ -16,7 +17,7 @@ from typing import Any, TypedDict
 import pytest
 
 import outrigger
-from outrigger import App, Effect, Outcome, Reader, Refused, Sandbox, Transaction
+from outrigger import App, Effect, Flow, Outcome, Reader, Refused, Sandbox, TimedOut, Transaction
 
 CASES = json.loads((Path(__file__).parents[1] / "typescript/test/cases.json").read_bytes())
 TABLES = """CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT UNIQUE);
@@ -188,6 +189,99 @@ def users(db: Reader) -> list[User]:
     return [STORED_USER]
 
 
+@dataclass
+class Approval:
+    by: str
+
+
+@app.effect(at_once=100)
+def debit(effect: Effect, cents: int) -> str:
+    return "never runs"
+
+
+@app.effect
+def refund(effect: Effect, cents: int) -> None:
+    pass
+
+
+@app.workflow
+async def checkout(flow: Flow, cents: int) -> str:
+    await flow.call(note, "reserved")
+    try:
+        receipt = await flow.effect(debit, cents)
+        approval = await flow.receive(Approval, timeout=1000 * MS)
+        await flow.sleep(timedelta(days=1))
+        return f"{receipt} for {approval.by} after {(flow.now - START) // MS} ms"
+    except Refused as error:
+        await flow.call(note, type(error).__name__)
+        await flow.effect(refund, cents)
+        raise
+
+
+@app.workflow(keep=5000 * MS)
+async def patient(flow: Flow) -> str:
+    with contextlib.suppress(TimedOut):
+        return (await flow.receive(Approval, timeout=1000 * MS)).by
+    await flow.sleep(1000 * MS)
+    return f"{(await flow.receive(Approval)).by}, late"
+
+
+@app.workflow
+async def together(flow: Flow, end: str) -> Any:
+    steps = flow.effect(charge, 1), flow.effect(debit, 2)
+    return [await flow.all(*steps, flow.call(note, "a", end)), await flow.all()]
+
+
+@app.workflow
+async def race(flow: Flow) -> Any:
+    position, result = await flow.first(flow.sleep(1000 * MS), flow.receive(Approval))
+    return [position, result and result.by]
+
+
+@app.workflow
+async def worker(flow: Flow, end: str) -> float | int:
+    await flow.sleep(1000 * MS)
+    return await flow.call(note, "work", end)
+
+
+@app.workflow
+async def parent(flow: Flow, end: str) -> Any:
+    try:
+        return await flow.child(worker, end)
+    except SoldOut as error:
+        return str(error)
+
+
+@app.workflow
+async def rounds(flow: Flow, left: int) -> str:
+    await flow.call(note, (await flow.receive(Approval)).by)
+    await flow.sleep(1000 * MS)
+    if left > 1:
+        await flow.again(left - 1)
+    return flow.id
+
+
+@app.command
+def start(tx: Transaction, name: str, id: str, args: Any = None) -> str:
+    return tx.start(globals()[name], id=id, **args or {})
+
+
+@app.command
+def approve(tx: Transaction, id: str, by: str) -> None:
+    tx.send(id, Approval(by))
+
+
+@app.command
+def abort(tx: Transaction, id: str) -> bool:
+    return tx.cancel_workflow(id)
+
+
+@app.query
+def progress(db: Reader, id: str) -> Any:
+    found = db.workflow(id)
+    return found and [found.id, found.name, found.state, found.result, found.error is not None]
+
+
 @billing.command
 def bill(tx: Transaction) -> Any:
     return tx.sql("INSERT INTO bills DEFAULT VALUES RETURNING at, ?", tx.now)[0]
@@ -214,6 +308,7 @@ def take(box: Sandbox, step: dict[str, Any]) -> Any:
         case {"sql": sql}: return box.sql(sql)
         case {"advance": ms}: box.advance(timedelta(milliseconds=ms))
         case {"finish": at}: box.finish(box.effects[at], step.get("result"), step.get("error"))
+        case {"workflow": id}: return (found := box.workflow(id)) and [found.state, found.result]
         case {"upgrade": True}: box.upgrade(next_version)
         case {"upgrade": name}: box.upgrade(globals()[name])
         case _: return [[it.name, it.data] for it in box.effects]

@@ -108,11 +108,24 @@ export interface Retries {
   giveUpAfter?: Duration;
 }
 
+/**
+ * Effects with one of these options share one process, so they must not block its event loop. Any
+ * other effect has a process to itself while it runs.
+ */
+export interface Pace {
+  /** How many effects of this name run at the same time: 1 to 1,000; by default 8. */
+  atOnce?: number;
+  /** How many tries of this name begin in a second. By default, there is no limit. */
+  perSecond?: number;
+  /** For one try. Then its `signal` is aborted. */
+  timeout?: Duration;
+}
+
 // ---- Programs ----
 
 type NoArgs = Record<string, never>;
 
-/** A function of an app. */
+/** A function or a message of an app. */
 interface Handle<Kind, A, R> {
   readonly kind: Kind;
   readonly name: string;
@@ -126,6 +139,8 @@ export interface Effect<A, R, Checked = A> extends Handle<'effect', A, R> {
   /** Only for the compiler. */
   readonly checked?: Checked;
 }
+export interface Workflow<A, R> extends Handle<'workflow', A, R> {}
+export interface Message<A, Checked = A> extends Handle<'message', A, Checked> {}
 
 /** The tables as they are at one moment. Each method runs one statement, with a value for each `?`. */
 export interface Reader {
@@ -152,6 +167,8 @@ export interface Reader {
   /** Returns the only row. Without one, it refuses with `NotFound`. */
   one<T extends Row<T> = Record<string, SqlValue>>(statement: string, ...values: SqlParameter[]): T;
   one<V extends Validator>(row: V, statement: string, ...values: SqlParameter[]): Output<V>;
+  /** Returns `null` if no workflow with this id is kept. `R` is your promise. */
+  workflow<R = unknown>(id: string): WorkflowStatus<R> | null;
 }
 
 /** One command. Any exception undoes its statements, timers and effects. */
@@ -176,6 +193,18 @@ export interface Transaction extends Reader {
   /** Asks for an effect of the app. It runs after the commit, at least once. Returns its id. */
   effect<A>(effect: Effect<A, unknown, unknown>, args: NoInfer<A>): string;
   effect(effect: Effect<NoArgs, unknown, unknown>): string;
+  /** Starts a workflow, and returns its id. Refuses with `WorkflowExists` while one with `id` is kept. */
+  start<A>(
+    workflow: Workflow<A, unknown>,
+    args: NoInfer<A>,
+    options?: { id?: string | undefined },
+  ): string;
+  start(workflow: Workflow<NoArgs, unknown>): string;
+  /** Keeps a message for `flow.receive` of this workflow. Refuses with `NoWorkflow` or `TooManyMessages`. */
+  send<A>(id: string, message: Message<A, unknown>, args: NoInfer<A>): void;
+  send(id: string, message: Message<NoArgs, unknown>): void;
+  /** Throws `Cancelled` in a workflow. Returns false if it has ended, does not exist, or was cancelled before. */
+  cancelWorkflow(id: string): boolean;
 }
 
 /** One try of an effect. */
@@ -186,7 +215,17 @@ export interface Attempt {
   readonly attempt: number;
   /** When the command asked for the effect. */
   readonly time: Date;
+  /**
+   * Aborted at the timeout of an effect with `atOnce`, `perSecond` or `timeout`. Give it to `fetch`,
+   * because the try ends only when your function does.
+   */
+  readonly signal: Signal;
 }
+
+/** `AbortSignal`, if the project has the types of Node.js or of browsers. */
+type Signal = typeof globalThis extends { AbortSignal: { prototype: infer S } }
+  ? S
+  : { readonly aborted: boolean; readonly reason: unknown; throwIfAborted(): void };
 
 /** How an effect has ended. If it was given up, `error` says why. */
 export type Outcome<R> =
@@ -270,7 +309,7 @@ export class App {
   ): Effect<A, Received<R>>;
   effect<R, A extends object = NoArgs, V extends Validator<object> = (value: any) => A>(
     name: string,
-    options: Options<V, R> & Retries,
+    options: Options<V, R> & Retries & Pace,
     run: ((effect: Attempt, args: Output<V, A>) => R | PromiseLike<R>) & SendsJson<R>,
   ): Effect<Input<V, A>, Received<R>, Output<V, A>>;
 
@@ -281,6 +320,28 @@ export class App {
     run: (tx: Transaction, outcome: Outcome<R>, args: Checked) => void,
   ): void;
 
+  /**
+   * Adds a process of many steps, as a generator: `function* (flow, args) { yield* flow.call(…) }`. Each
+   * wake-up runs it from its beginning, so it must ask for the same steps each time. An ended workflow
+   * is deleted after `keep`, by default seven days.
+   */
+  workflow<R, A extends object = NoArgs>(
+    name: string,
+    run: ((flow: Flow<NoInfer<A>>, args: A) => Steps<R>) & SendsJson<R>,
+  ): Workflow<A, Received<R>>;
+  workflow<R, A extends object = NoArgs, V extends Validator<object> = (value: any) => A>(
+    name: string,
+    options: Options<V, R> & { keep?: Duration },
+    run: ((flow: Flow<NoInfer<Input<V, A>>>, args: Output<V, A>) => Steps<R>) & SendsJson<R>,
+  ): Workflow<Input<V, A>, Received<R>>;
+
+  /** Adds a type of message, for `tx.send` and `flow.receive`. Its content is one object, like arguments. */
+  message<A extends object = NoArgs>(name: string): Message<A>;
+  message<V extends Validator<object>>(
+    name: string,
+    options: { args: V },
+  ): Message<Input<V, never>, Output<V>>;
+
   /** Answers Outrigger until standard input ends. From now on, standard output goes to its log. */
   run(): void;
 }
@@ -290,6 +351,68 @@ export class App {
  * whether Outrigger has started the process.
  */
 export function isMain(meta: object): boolean;
+
+// ---- Workflows ----
+
+/** `yield*` waits for it, once, and gives its result or throws its refusal. Until then, nothing happens. */
+export interface Wait<R> {
+  readonly title: string;
+  [Symbol.iterator](): Steps<R>;
+}
+
+/** A single step, which `all` and `first` also take. */
+export interface Step<R> extends Wait<R> {
+  readonly kind: 'call' | 'effect' | 'sleep' | 'receive' | 'child';
+}
+
+/** What the generator of a workflow returns, and each generator that it calls with `yield*`. */
+export type Steps<R = void> = Generator<Wait<unknown>, R, unknown>;
+
+type ResultOf<S> = S extends Step<infer R> ? R : never;
+type Position<Key> = Key extends `${infer At extends number}` ? At : number;
+
+/** The steps of a workflow whose arguments are `Args`. Each of them can also throw `Cancelled`. */
+export interface Flow<Args = any> {
+  readonly id: string;
+  /** When the last step has ended, or the workflow has started. It is the same in each replay. */
+  readonly now: Date;
+  /** Runs a command or a timer of the app, exactly once. Throws its refusal. */
+  call<A, R>(command: Command<A, R>, args: NoInfer<A>): Step<R>;
+  call<A>(timer: Timer<A>, args: NoInfer<A>): Step<null>;
+  call<R>(command: Command<NoArgs, R>): Step<R>;
+  call(timer: Timer<NoArgs>): Step<null>;
+  /** Runs an effect of the app, at least once. Throws `GivenUp`. */
+  effect<A, R>(effect: Effect<A, R, unknown>, args: NoInfer<A>): Step<R>;
+  effect<R>(effect: Effect<NoArgs, R, unknown>): Step<R>;
+  sleep(delay: Duration): Step<null>;
+  /** Gives the next message of this type, also one that has come earlier. Throws `TimedOut`. */
+  receive<Checked>(
+    message: Message<never, Checked>,
+    options?: { timeout?: Duration | undefined },
+  ): Step<Checked>;
+  /** Runs another workflow of the app. Throws its refusal. */
+  child<A, R>(workflow: Workflow<A, R>, args: NoInfer<A>): Step<R>;
+  child<R>(workflow: Workflow<NoArgs, R>): Step<R>;
+  /** Runs the steps at the same time. When all have ended, it gives their results, or throws the first refusal. */
+  all<S extends Step<unknown>[]>(...steps: S): Wait<{ [At in keyof S]: ResultOf<S[At]> }>;
+  /** Gives the position and the result of the step that ends first, and cancels the other steps. */
+  first<S extends Step<unknown>[]>(
+    ...steps: S
+  ): Wait<{ [At in keyof S]: [position: Position<At>, result: ResultOf<S[At]>] }[number]>;
+  /** False for a workflow that has passed this place before the code had it. Write the name as a literal. */
+  changed(name: string): boolean;
+  /** Begins the workflow again, with an empty journal. Its id and its unread messages stay. */
+  again(...args: NoArgs extends Args ? [args?: Args] : [args: Args]): Wait<never>;
+}
+
+export interface WorkflowStatus<R = unknown> {
+  readonly id: string;
+  readonly name: string;
+  readonly state: 'running' | 'failed' | 'parked' | 'done' | 'refused' | 'cancelled' | 'dropped';
+  /** `null` until the workflow is `done`. */
+  readonly result: R | null;
+  readonly error: string | null;
+}
 
 // ---- Clients ----
 
@@ -359,6 +482,8 @@ export class Sandbox {
   query<R>(query: Query<NoArgs, R>): R;
   /** Reads, as `outrigger sql` does. */
   sql(statement: string, ...values: SqlParameter[]): SqlValue[][];
+  /** Like `workflow` of a query. */
+  workflow<R = unknown>(id: string): WorkflowStatus<R> | null;
   /** Lets time pass. Each timer fires at its own time. */
   advance(time: Duration): void;
   /** Returns the effects that wait, the oldest first: all, or those of one function. */
@@ -366,7 +491,10 @@ export class Sandbox {
   effects<R, Checked>(effect: Effect<never, R, Checked>): Waiting<Checked, R>[];
   /** Ends an effect, as if it had returned `result`, or was given up with `error`. */
   finish<W extends Waiting>(effect: W, end?: { result: W['result'] } | { error: string }): void;
-  /** Goes on with another version of the app, and runs its new migrations. */
+  /**
+   * Goes on with another version of the app, and runs its new migrations. If a waiting workflow does
+   * not fit that version, it throws, and the old version stays.
+   */
   upgrade(app: App): void;
   /** Deletes the tables. */
   close(): void;
@@ -386,6 +514,18 @@ export class InvalidArguments extends Refused {}
 export class InvalidValue extends Refused {}
 /** The idempotency key belongs to another command. */
 export class KeyReused extends Refused {}
+/** The effect of a step has used up its tries, or has thrown `Refused`. It may still have happened. */
+export class GivenUp extends Refused {}
+/** No message has come within the timeout of `flow.receive`. */
+export class TimedOut extends Refused {}
+/** The workflow was cancelled. It gets this once, and can then undo its steps. */
+export class Cancelled extends Refused {}
+/** A workflow with this id is running, or has ended and is still kept. */
+export class WorkflowExists extends Refused {}
+/** The workflow for a message does not exist, or has ended. */
+export class NoWorkflow extends Refused {}
+/** The workflow has too many messages that it has not read. */
+export class TooManyMessages extends Refused {}
 /** The command has thrown an exception, or has taken too long. It has changed nothing. */
 export class CommandFailed extends Refused {}
 /** The query has thrown an exception, or has taken too long. */

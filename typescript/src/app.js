@@ -2,10 +2,12 @@
 
 const { resolve } = require('node:path');
 const { isAsyncFunction, isGeneratorFunction, isMap } = require('node:util').types;
+const { limitsOf, planOf } = require('./effects.js');
 const { IS_MINIFIED, REFUSALS, Refused, nameByKeys } = require('./errors.js');
 const { directoryOfCaller } = require('./files.js');
 const { Handle } = require('./handle.js');
 const { isPlainObject, typeOf } = require('./json.js');
+const { checkOptions } = require('./options.js');
 const { Program } = require('./program.js');
 const { serve } = require('./serve.js');
 const { isValidator } = require('./validators.js');
@@ -13,6 +15,7 @@ const { toMs } = require('./values.js');
 
 const NAME = /^\w{1,100}$/;
 const ROUTE_OPTIONS = ['args', 'result', 'description', 'argsSchema', 'resultSchema'];
+const EFFECT_OPTIONS = ['args', 'result', 'tries', 'giveUpAfter', 'atOnce', 'perSecond', 'timeout'];
 const NO_TIMES =
   'in SQL, a Date of this App is another text than CURRENT_TIMESTAMP, so comparisons can miss rows. ' +
   "Give the App times: 'sqlite', and convert stored times as docs/sql.md shows. " +
@@ -71,28 +74,32 @@ class App {
 
   /** @param {string} name @param {any[]} rest */
   effect(name, ...rest) {
-    const it = this.#add('effect', name, rest, ['args', 'result', 'tries', 'giveUpAfter']);
-    const { tries, giveUpAfter } = it.options;
-    if (tries !== undefined && !(Number.isInteger(tries) && tries >= 1 && tries < 2 ** 32)) {
-      throw new RangeError(
-        `${name}: tries must be a whole number, 1 or more; leave it out for no limit`,
-      );
-    }
-    it.plan = {
-      tries,
-      give_up_after_ms: giveUpAfter === undefined ? undefined : toMs(giveUpAfter),
-    };
+    const it = this.#add('effect', name, rest, EFFECT_OPTIONS);
+    it.plan = planOf(name, it.options);
+    it.limits = limitsOf(name, it.options);
     return it;
   }
 
   /** @param {string} name @param {unknown} effect @param {unknown} run */
   outcome(name, effect, run) {
-    const it = Handle.expect(effect, 'effect');
-    if (it.program !== this.#program) throw new TypeError(`${it.name} belongs to another app`);
-    if (it.outcome)
-      throw new TypeError(`the effect ${it.name} already has the outcome ${it.outcome}`);
+    const it = Handle.expect(effect, 'effect').of(this.#program);
+    if (it.plan.then)
+      throw new TypeError(`the effect ${it.name} already has the outcome ${it.plan.then}`);
     this.#add('outcome', name, [run], []).effect = it;
-    it.outcome = name;
+    // biome-ignore lint/suspicious/noThenProperty: the protocol has this name
+    it.plan.then = name;
+  }
+
+  /** @param {string} name @param {any[]} rest */
+  workflow(name, ...rest) {
+    const it = this.#add('workflow', name, rest, ['args', 'result', 'keep']);
+    if (it.options.keep !== undefined) it.keepMs = toMs(it.options.keep);
+    return it;
+  }
+
+  /** @param {string} name @param {unknown} options */
+  message(name, options = {}) {
+    return this.#add('message', name, [options, () => {}], ['args']);
   }
 
   run() {
@@ -109,31 +116,35 @@ class App {
     }
     const [options, run] = rest.length > 1 ? rest : [{}, ...rest];
     checkOptions(name, options, known);
-    if (typeof run !== 'function')
-      throw new TypeError(`${name} needs a function, as the last argument`);
-    if (isGeneratorFunction(run) || (kind !== 'effect' && isAsyncFunction(run))) {
-      throw new TypeError(`${name} must not use yield, and only an effect can be async`);
-    }
+    checkFunction(kind, name, run);
     for (const option of ['args', 'result']) {
       if (option in options && !isValidator(options[option])) {
         throw new TypeError(`${name}: ${option} must be a Standard Schema or a function`);
       }
     }
-    const { functions } = this.#program;
-    if (functions.has(name)) throw new TypeError(`the app has two functions with the name ${name}`);
+    const list = kind === 'message' ? 'messages' : 'functions';
+    const handles = this.#program[list];
+    if (handles.has(name)) throw new TypeError(`the app has two ${list} with the name ${name}`);
     const it = new Handle(this.#program, kind, name, options, run);
-    functions.set(name, it);
+    handles.set(name, it);
     return it;
   }
 }
 
-/** @param {string} owner @param {any} options @param {string[]} known */
-function checkOptions(owner, options, known) {
-  const isOptions = isPlainObject(options) && !isValidator(options);
-  const unknown = isOptions && Object.keys(options).find((it) => !known.includes(it));
-  if (isOptions && !unknown) return;
-  const problem = unknown ? `has no option ${unknown}` : 'needs an object of options';
-  throw new TypeError(`${owner} ${problem}; it takes { ${known.join(', ')} }`);
+/** @param {string} kind @param {string} name @param {unknown} run */
+function checkFunction(kind, name, run) {
+  if (typeof run !== 'function')
+    throw new TypeError(`${name} needs a function, as the last argument`);
+  const [isGenerator, isAsync] = [isGeneratorFunction(run), isAsyncFunction(run)];
+  if (kind === 'workflow') {
+    if (isGenerator && !isAsync) return;
+    throw new TypeError(
+      `the workflow ${name} must be a generator, and not async, because a replay cannot wait for a promise: ` +
+        'write function* (flow, args), and yield* in place of await',
+    );
+  }
+  if (isGenerator || (kind !== 'effect' && isAsync))
+    throw new TypeError(`${name} must not use yield, and only an effect can be async`);
 }
 
 /** In an object, the keys become the names of the classes. @param {any} refusals @returns {Function[]} */
@@ -179,4 +190,4 @@ function programOf(app) {
   return program;
 }
 
-module.exports = { App, checkOptions, programOf };
+module.exports = { App, programOf };

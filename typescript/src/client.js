@@ -1,11 +1,11 @@
 // Repeats a request until its answer is final. A session makes sure that a command is applied once.
 
 const { setTimeout: sleep } = require('node:timers/promises');
-const { checkOptions } = require('./app.js');
 const { Endpoint } = require('./endpoint.js');
 const { Committed, Refused, Unavailable, Unknown, objectIn, refusal } = require('./errors.js');
 const { Handle } = require('./handle.js');
 const { parse } = require('./json.js');
+const { checkOptions } = require('./options.js');
 const { Session } = require('./session.js');
 
 /** @typedef {import('./endpoint.js').Reply} Reply */

@@ -5,14 +5,20 @@ class Named extends Error {
 }
 
 class Refused extends Named {}
+class Cancelled extends Refused {}
 class CommandFailed extends Refused {}
 class ConstraintFailed extends Refused {}
+class GivenUp extends Refused {}
 class InvalidArguments extends Refused {}
 class InvalidValue extends Refused {}
 class KeyReused extends Refused {}
 class NotFound extends Refused {}
+class NoWorkflow extends Refused {}
 class QueryFailed extends Refused {}
+class TimedOut extends Refused {}
+class TooManyMessages extends Refused {}
 class Unavailable extends Refused {}
+class WorkflowExists extends Refused {}
 class Committed extends Named {}
 class Unknown extends Named {}
 class SqlError extends Named {}
@@ -21,6 +27,7 @@ class SqlError extends Named {}
 const IS_MINIFIED = !Named.name.includes('Named');
 nameByKeys({ Committed, ConstraintFailed, InvalidArguments, InvalidValue, KeyReused, NotFound });
 nameByKeys({ CommandFailed, QueryFailed, Refused, SqlError, Unavailable, Unknown });
+nameByKeys({ Cancelled, GivenUp, NoWorkflow, TimedOut, TooManyMessages, WorkflowExists });
 
 /**
  * The name of a class travels to the node and to clients. A bundler changes it, but never a key.
@@ -34,13 +41,22 @@ function nameByKeys(classes) {
 /** The refusals that each client knows. @type {Function[]} */
 const REFUSALS = [
   Refused,
+  Cancelled,
   ConstraintFailed,
+  GivenUp,
   InvalidArguments,
   InvalidValue,
   KeyReused,
   NotFound,
+  NoWorkflow,
   QueryFailed,
+  TimedOut,
+  TooManyMessages,
+  WorkflowExists,
 ];
+
+/** The node takes only valid text. @param {string} text */
+const toReason = (text) => Buffer.from(text.slice(0, 1 << 16)).toString();
 
 /**
  * Returns a refusal as the class that the program has thrown.
@@ -53,6 +69,11 @@ function refusal(reason, own) {
   const { error: name, detail } = objectIn(reason);
   if (typeof name !== 'string' || typeof detail !== 'string')
     return new (reason.startsWith('not applied: ') ? CommandFailed : Refused)(reason);
+  return refusalOfKind(name, detail, own);
+}
+
+/** @param {string} name @param {string} detail @param {readonly Function[]} own @returns {Refused} */
+function refusalOfKind(name, detail, own) {
   const kind = [...own, ...REFUSALS].find((it) => it.name === name) ?? Refused;
   // The constructor of the class can have other parameters.
   const error = Reflect.construct(Error, [detail], kind);
@@ -70,21 +91,29 @@ function objectIn(text) {
 }
 
 module.exports = {
+  Cancelled,
   CommandFailed,
   Committed,
   ConstraintFailed,
+  GivenUp,
   IS_MINIFIED,
   InvalidArguments,
   InvalidValue,
   KeyReused,
   NotFound,
+  NoWorkflow,
   QueryFailed,
   REFUSALS,
   Refused,
   SqlError,
+  TimedOut,
+  TooManyMessages,
   Unavailable,
   Unknown,
+  WorkflowExists,
   nameByKeys,
   objectIn,
   refusal,
+  refusalOfKind,
+  toReason,
 };

@@ -2,12 +2,14 @@ const { InvalidArguments } = require('./errors.js');
 const { isPlainObject, parse, stringify, typeOf } = require('./json.js');
 const { validate } = require('./validators.js');
 
-/** A function of a program. Clients, `tx.after` and `tx.effect` name it by this object. */
+/** A function or a message of a program. Clients, `tx` and `flow` name it by this object. */
 class Handle {
   /** For an effect: how the node is asked for it. @type {Record<string, unknown>} */
   plan = {};
-  /** For an effect: the name of its outcome. @type {string | undefined} */
-  outcome;
+  /** For an effect that shares a process: its entry in `hello`. @type {object | undefined} */
+  limits;
+  /** For a workflow. @type {number | undefined} */
+  keepMs;
   /** For an outcome. @type {Handle | undefined} */
   effect;
 
@@ -31,6 +33,12 @@ class Handle {
     if (it instanceof Handle && kinds.includes(it.kind)) return it;
     const found = it instanceof Handle ? `the ${it.kind} ${it.name}` : typeOf(it);
     throw new TypeError(`this needs what app.${kinds[0]}() returns, not ${found}`);
+  }
+
+  /** Returns this handle, if it belongs to the program. @param {import('./program.js').Program} program */
+  of(program) {
+    if (this.program !== program) throw new TypeError(`${this.name} belongs to another app`);
+    return this;
   }
 
   /** Returns a command or query as the node takes it. @param {unknown} args @param {unknown} [key] */
@@ -79,12 +87,32 @@ class Handle {
 
   /** @param {unknown} result */
   writeResult(result) {
-    const checked = this.#validate(
+    return stringify(this.#checkResult(result) ?? null, `${this.name}: result`);
+  }
+
+  /**
+   * For a result in a journal. The validator has already converted it once, so now the validator
+   * only checks it, and adds the defaults of new fields.
+   * @param {unknown} stored
+   */
+  readResult(stored) {
+    if (!this.options.result) return stored;
+    try {
+      return withDefaults(stored, this.#checkResult(structuredClone(stored)));
+    } catch (error) {
+      if (stored !== null) throw error;
+      this.#checkResult(undefined); // No result is stored as null, too.
+      return null;
+    }
+  }
+
+  /** @param {unknown} result */
+  #checkResult(result) {
+    return this.#validate(
       'result',
       result,
       (problem) => new TypeError(`the result of ${this.name} is invalid: ${problem}`),
     );
-    return stringify(checked ?? null, `${this.name}: result`);
   }
 
   /** @param {string} option @param {unknown} value @param {Parameters<typeof validate>[2]} toError */
@@ -101,6 +129,18 @@ class Handle {
     }
     return checked;
   }
+}
+
+/** Returns `stored` with the fields that only `checked` has. @param {any} stored @param {any} checked @returns {unknown} */
+function withDefaults(stored, checked) {
+  if (Array.isArray(stored) && Array.isArray(checked))
+    return stored.map((it, at) => withDefaults(it, checked[at]));
+  if (!isPlainObject(stored) || !isPlainObject(checked)) return stored;
+  const kept = Object.entries(stored).map(([key, it]) => [key, withDefaults(it, checked[key])]);
+  const added = Object.entries(checked).filter(
+    ([key, it]) => it !== undefined && !Object.hasOwn(stored, key),
+  );
+  return Object.fromEntries([...kept, ...added]);
 }
 
 module.exports = { Handle };

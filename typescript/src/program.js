@@ -1,19 +1,19 @@
 // Runs the functions of an app, for a node or for a sandbox.
 
 const { isGeneratorObject } = require('node:util').types;
-const { NotFound, QueryFailed, Refused, Unavailable } = require('./errors.js');
+const { NotFound, Refused, toReason } = require('./errors.js');
 const { parse } = require('./json.js');
+const { Replay } = require('./replay.js');
+const { surveyWorkflow } = require('./source.js');
 const { Reader, Transaction } = require('./tables.js');
 const { jsonSchemaOf, rejectPromise } = require('./validators.js');
 
 /**
  * @typedef {import('./handle.js').Handle} Handle
  * @typedef {{ id?: number, kind: string, name: string, args: object, index: number, time_ms: number,
- *   level?: number, caller?: string, work?: string, outcome?: { result?: string, error?: string } }} Run
+ *   level?: number, caller?: string, work?: string, outcome?: { result?: string, error?: string },
+ *   workflow?: any }} Run
  */
-
-/** The node takes only valid text. @param {string} text */
-const toReason = (text) => Buffer.from(text.slice(0, 1 << 16)).toString();
 
 const SHORTAGES = ['EIO', 'EMFILE', 'ENFILE', 'ENOMEM', 'ENOSPC'];
 /** For errors with these codes, this machine is to blame, and not the code. */
@@ -23,10 +23,20 @@ const LEVEL_OF_RESULTS = 9;
 /** Whether only this node runs it. @param {Run} run */
 const runsOnce = (run) => (run.level ?? 0) >= LEVEL_OF_RESULTS;
 
+/** Whether the node gets an exception as a refusal. @param {Run} run @param {unknown} error @returns {error is Refused} */
+function isRefusal({ kind, work }, error) {
+  // The refusal of a workflow's function is part of the value of its replay.
+  if (!(error instanceof Refused) || kind === 'workflow') return false;
+  // Work that is refused is dropped. A row that is missing may be a bug.
+  return kind === 'step' || !(work && error instanceof NotFound);
+}
+
 class Program {
   cluster = '';
   /** @type {Map<string, Handle>} */
   functions = new Map();
+  /** @type {Map<string, Handle>} */
+  messages = new Map();
 
   /**
    * @param {object} declared the migrations and the warnings, as fields of `hello`
@@ -42,7 +52,7 @@ class Program {
   /** Returns the field `tables` of `hello`. */
   declare() {
     /** @type {Record<string, any>} */
-    const tables = { ...this.declared };
+    const tables = { ...this.declared, ...this.#declareEffects(), ...this.#declareWorkflows() };
     for (const list of ['commands', 'queries', 'schedules', 'schemas'])
       tables[list] = Object.create(null);
     for (const { kind, name, options } of this.functions.values()) {
@@ -60,6 +70,24 @@ class Program {
     return tables;
   }
 
+  #declareEffects() {
+    const shared = [...this.functions.values()].filter((it) => it.limits);
+    return shared.length
+      ? { effects: Object.fromEntries(shared.map((it) => [it.name, it.limits])) }
+      : {};
+  }
+
+  #declareWorkflows() {
+    const [workflows, flaws] = [Object.create(null), /** @type {string[]} */ ([])];
+    for (const { kind, name, keepMs, run } of this.functions.values()) {
+      if (kind !== 'workflow') continue;
+      const found = surveyWorkflow(name, run);
+      workflows[name] = { keep_ms: keepMs, changes: found.changes };
+      flaws.push(...found.flaws);
+    }
+    return Object.keys(workflows).length ? { workflows, flaws } : {};
+  }
+
   /**
    * Holds the conversation of one request `run`.
    * @param {Run} run
@@ -71,19 +99,22 @@ class Program {
     let hasEnded = false;
     /** @param {string} members */
     const send = (members) => pipe.send(`{"id":${run.id ?? 0},${members}}`);
-    /** @param {string} json */
-    const ask = (json) => {
+    /** @type {import('./tables.js').Ask} */
+    const ask = (json, read = JSON.parse) => {
       if (hasEnded)
         throw new TypeError(`${run.name} has ended, and so has its access to the tables`);
       send(`"ask":${json}`);
-      return JSON.parse(pipe.receive());
+      return read(pipe.receive());
     };
     let end;
     try {
-      end = `"value":${this.#call(run, ask)}`;
+      const value =
+        run.kind === 'workflow'
+          ? new Replay(this.find(run.name, 'workflow'), run.workflow, notice).run(run.args)
+          : this.#call(run, ask);
+      end = `"value":${value}`;
     } catch (error) {
-      // Work that is refused is dropped. A row that is missing may be a bug.
-      const isRefused = error instanceof Refused && !(run.work && error instanceof NotFound);
+      const isRefused = isRefusal(run, error);
       if (isRefused) notice?.(error);
       const isTrouble = runsOnce(run) && TROUBLES.includes(/** @type {any} */ (error)?.code);
       const failure = isRefused
@@ -99,38 +130,14 @@ class Program {
   #call(run, ask) {
     const { kind, name, work } = run;
     const it = this.find(name, kind);
-    const args = work ? (it.effect ?? it).checkArgs(run.args) : it.acceptArgs(run.args);
+    const isFromProgram = work || kind === 'step';
+    const args = isFromProgram ? (it.effect ?? it).checkArgs(run.args) : it.acceptArgs(run.args);
     const tables =
       kind === 'query' ? new Reader(ask, run.time_ms, this.times) : new Transaction(ask, run, this);
     const result = it.run(tables, ...(kind === 'outcome' ? [outcomeOf(run), args] : [args]));
     rejectPromise(result, `${name} has returned a promise: only an effect can be async`);
     if (isGeneratorObject(result)) throw new TypeError(`${name} must not use yield`);
     return it.kind === 'command' || it.kind === 'query' ? it.writeResult(result) : 'null';
-  }
-
-  /**
-   * Returns the answer to a request `perform`.
-   * @param {{ effect: { id: string, name: string, time_ms: number, data: object }, attempt: number }} request
-   * @param {(error: unknown) => string} report
-   */
-  async perform({ effect: { id, name, time_ms, data }, attempt }, report) {
-    let it, result;
-    try {
-      it = this.find(name, 'effect');
-      result = await it.run({ id, attempt, time: new Date(time_ms) }, it.checkArgs(data));
-    } catch (error) {
-      // These two come from a client that the effect uses, and can pass.
-      const canPass = error instanceof Unavailable || error instanceof QueryFailed;
-      if (error instanceof Refused && !canPass)
-        return { result: { refused: toReason(error.message) } };
-      return { error: toReason(report(error)) };
-    }
-    try {
-      return { result: it.writeResult(result) };
-    } catch (error) {
-      // Another try would repeat the effect.
-      return { result: { refused: toReason(`done, but ${report(error)}`) } };
-    }
   }
 
   /**
@@ -147,11 +154,12 @@ class Program {
     }
   }
 
-  /** A command can be a timer, too. @param {string} name @param {string} kind */
+  /** A command can be a timer, too, and a step can be either. @param {string} name @param {string} kind */
   find(name, kind) {
     const it = this.functions.get(name);
-    if (it && (it.kind === kind || (it.kind === 'command' && kind === 'timer'))) return it;
-    throw new Error(`this version has no ${kind} ${name}`);
+    const kinds = kind === 'timer' || kind === 'step' ? ['command', 'timer'] : [kind];
+    if (it && kinds.includes(it.kind)) return it;
+    throw new Error(`this version has no ${kind === 'step' ? 'command' : kind} ${name}`);
   }
 }
 

@@ -5,11 +5,13 @@ const { execFileSync, spawn } = require('node:child_process');
 const fs = require('node:fs');
 const { tmpdir } = require('node:os');
 const { join } = require('node:path');
-const { checkOptions, programOf } = require('./app.js');
+const { programOf } = require('./app.js');
 const { REFUSALS, refusal } = require('./errors.js');
 const { Handle } = require('./handle.js');
 const { parse, stringify } = require('./json.js');
+const { checkOptions } = require('./options.js');
 const { Pipe } = require('./pipe.js');
+const { checkWorkflowId } = require('./tables.js');
 const { fromSql, statement, toMs } = require('./values.js');
 
 class Sandbox {
@@ -28,7 +30,7 @@ class Sandbox {
     this.#node = startNode();
     try {
       if (options.data !== undefined) this.#order({ load: resolve(options.data) });
-      this.#order({ start: [this.#program.declare(), timeMs] });
+      this.#order({ start: [declare(this.#program), timeMs] });
     } catch (error) {
       this.close();
       throw error;
@@ -57,6 +59,11 @@ class Sandbox {
   sql(sql, ...values) {
     const query = `outrigger.sql ${statement(sql, values, this.#program.times)}`;
     return JSON.parse(this.#order({ query })).rows.map(fromSql);
+  }
+
+  /** @param {unknown} id */
+  workflow(id) {
+    return parse(this.#order({ workflow: checkWorkflowId(id) }));
   }
 
   /** @param {unknown} time */
@@ -91,8 +98,7 @@ class Sandbox {
   /** @param {unknown} app */
   upgrade(app) {
     const program = programOf(app);
-    this.#order({ start: [program.declare(), 0] });
-    this.#program = program;
+    this.#order({ start: [declare(program), 0] }, program);
   }
 
   close() {
@@ -100,10 +106,15 @@ class Sandbox {
     this.#node = undefined;
   }
 
-  /** Returns the JSON of the result. @param {object} order @returns {string} */
-  #order(order) {
+  /**
+   * Returns the JSON of the result.
+   * @param {object} order
+   * @param {import('./program.js').Program} program runs the order, and stays if the node accepts it
+   * @returns {string}
+   */
+  #order(order, program = this.#program) {
     if (!this.#node) throw new Error('the sandbox is closed');
-    const [program, { pipe }] = [this.#program, this.#node];
+    const { pipe } = this.#node;
     /** @type {unknown[]} */
     const errors = [];
     /** @param {unknown} error */
@@ -126,7 +137,11 @@ class Sandbox {
       program.run(message, pipe, report, notice);
 
     const { done } = message;
+    // Only the node can say which workflow stops an upgrade.
+    if (done.error !== undefined && errors.length && 'start' in order)
+      throw new Error(done.error, { cause: errors[0] });
     if (done.error !== undefined) throw errors.length ? errors[0] : new Error(done.error);
+    this.#program = program;
     const known = new Set(this.#last.failed.map(({ id }) => id));
     this.#last = done;
     if (errors.length) throw errors[0];
@@ -135,6 +150,13 @@ class Sandbox {
     if (done.refused !== undefined) throw refusal(done.refused, program.refusals);
     return done.value;
   }
+}
+
+/** A cluster refuses a version with a flaw, too. @param {import('./program.js').Program} program */
+function declare(program) {
+  const tables = program.declare();
+  if (tables.flaws?.length) throw new TypeError(tables.flaws[0]);
+  return tables;
 }
 
 /** The pipes that `spawn` makes cannot block, so these are named pipes. */

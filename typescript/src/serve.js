@@ -2,6 +2,7 @@
 
 const fs = require('node:fs');
 const { inspect } = require('node:util');
+const { begin, perform } = require('./effects.js');
 const { describeFiles } = require('./files.js');
 const { parse } = require('./json.js');
 const { Pipe } = require('./pipe.js');
@@ -17,9 +18,22 @@ function serve(name, program) {
   const pipe = new Pipe(0, takeOverOutput());
   const tracebacks = new Tracebacks();
 
+  /** @param {unknown} error */
+  function reportRarely(error) {
+    tracebacks.log(error);
+    return textOf(error);
+  }
+
   /** @param {any} request */
   async function answer(request) {
-    if (request.op === 'perform') return program.perform(request, report);
+    if (request.op === 'perform') return perform(program, request, report);
+    if (request.op === 'begin') {
+      // A promise that one effect has forgotten must not end all other effects. An uncaught exception
+      // still ends the process, because it can leave shared state half changed.
+      if (!process.listeners('unhandledRejection').includes(reportRarely))
+        process.on('unhandledRejection', reportRarely);
+      return begin(program, request, reportRarely);
+    }
     if (request.op === 'inspect') return program.inspect(request);
     if (request.op !== 'hello')
       return { error: 'a program with tables needs Outrigger 0.1.5 or later' };
@@ -34,8 +48,7 @@ function serve(name, program) {
       // The program restarts, and runs it again. About a command, a majority decides.
       const isShortage = SHORTAGES.includes(/** @type {any} */ (error)?.code);
       if (request.work && isShortage && !runsOnce(request)) throw error;
-      tracebacks.log(error);
-      return textOf(error);
+      return reportRarely(error);
     });
     setBlocking(process.stdin, false);
   }

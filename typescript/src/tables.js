@@ -1,23 +1,46 @@
 // What a command or a query can do. Each method is one request to the node.
 
 const { createHash } = require('node:crypto');
-const { ConstraintFailed, InvalidValue, NotFound, SqlError } = require('./errors.js');
+const {
+  ConstraintFailed,
+  InvalidValue,
+  NotFound,
+  NoWorkflow,
+  SqlError,
+  TooManyMessages,
+  WorkflowExists,
+} = require('./errors.js');
 const { Handle } = require('./handle.js');
-const { isPlainObject, stringify, typeOf } = require('./json.js');
+const { isPlainObject, parse, stringify, typeOf } = require('./json.js');
+const { checkOptions } = require('./options.js');
 const { places } = require('./parameters.js');
 const { isValidator, rejectPromise, validate } = require('./validators.js');
 const { fromSql, statement, toMs } = require('./values.js');
 
-/** @typedef {(json: string) => any} Ask */
+/** @typedef {(json: string, read?: (reply: string) => any) => any} Ask */
 /** @typedef {import('../outrigger.js').Reader} DeclaredReader */
 /** @typedef {import('../outrigger.js').Transaction} DeclaredTransaction */
 
-/** @param {Ask} ask @param {string} json */
-function request(ask, json) {
-  const reply = ask(json);
+const REFUSALS_OF_NODE = [
+  ConstraintFailed,
+  InvalidValue,
+  NoWorkflow,
+  TooManyMessages,
+  WorkflowExists,
+];
+
+/** @param {Ask} ask @param {Parameters<Ask>} question */
+function request(ask, ...question) {
+  const reply = ask(...question);
   if (!reply.error) return reply;
-  const kind = [ConstraintFailed, InvalidValue].find((it) => it.name === reply.error.kind);
+  const kind = REFUSALS_OF_NODE.find((it) => it.name === reply.error.kind);
   throw new (kind ?? SqlError)(reply.error.detail);
+}
+
+/** @param {unknown} id */
+function checkWorkflowId(id) {
+  if (typeof id === 'string') return id;
+  throw new TypeError(`the id of a workflow is a string, not ${typeOf(id)}`);
 }
 
 /** @implements {DeclaredReader} */
@@ -60,6 +83,11 @@ class Reader {
     if (rows.length === 0) throw new NotFound('not found');
     if (rows.length > 1) throw new SqlError(`the statement returns ${rows.length} rows, not one`);
     return toObject(rows[0]);
+  }
+
+  /** @param {unknown} id */
+  workflow(id) {
+    return request(this.#ask, stringify({ workflow: checkWorkflowId(id) }, 'the id'), parse).value;
   }
 
   /** @param {any[]} parameters perhaps a validator, then the statement and its values */
@@ -169,16 +197,34 @@ class Transaction extends Reader {
   /** @param {unknown} effect @param {unknown} [args] */
   effect(effect, args) {
     const it = Handle.expect(effect, 'effect');
-    // biome-ignore lint/suspicious/noThenProperty: the protocol has this name
-    return this.#plan(it, { effect: it.name, ...it.plan, then: it.outcome }, args);
+    return this.#plan(it, { effect: it.name, ...it.plan }, args);
+  }
+
+  /** @param {unknown} workflow @param {unknown} [args] @param {{ id?: unknown }} options */
+  start(workflow, args, options = {}) {
+    const it = Handle.expect(workflow, 'workflow');
+    checkOptions('start', options, ['id']);
+    const id = options.id === undefined ? undefined : checkWorkflowId(options.id);
+    return this.#plan(it, { start: it.name, id }, args);
+  }
+
+  /** @param {unknown} id @param {unknown} message @param {unknown} [args] */
+  send(id, message, args) {
+    const to = checkWorkflowId(id);
+    const it = Handle.expect(message, 'message');
+    this.#plan(it, { send: it.name, to }, args);
+  }
+
+  /** @param {unknown} id @returns {boolean} */
+  cancelWorkflow(id) {
+    return request(this.#ask, stringify({ cancel_workflow: checkWorkflowId(id) }, 'the id')).value;
   }
 
   /** @param {Handle} it @param {object} plan @param {unknown} args @returns {string} */
   #plan(it, plan, args) {
-    if (it.program !== this.#program) throw new TypeError(`${it.name} belongs to another app`);
-    const members = JSON.stringify(plan).slice(1, -1);
+    const members = stringify(plan, it.of(this.#program).name).slice(1, -1);
     return request(this.#ask, `{${members},"args":${it.writeCheckedArgs(args)}}`).value;
   }
 }
 
-module.exports = { Reader, Transaction };
+module.exports = { Reader, Transaction, checkWorkflowId };

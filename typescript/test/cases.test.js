@@ -24,6 +24,10 @@ function take(box, step) {
   if ('advance' in step) return box.advance(step.advance);
   if ('finish' in step)
     return box.finish(box.effects()[step.finish], { result: step.result, error: step.error });
+  if ('workflow' in step) {
+    const found = box.workflow(step.workflow);
+    return found && [found.state, found.result];
+  }
   if ('upgrade' in step) return box.upgrade(notes[step.upgrade] ?? notes.nextVersion);
   return box.effects().map(({ name, args }) => [name, args]);
 }

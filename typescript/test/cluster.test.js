@@ -89,6 +89,16 @@ test('program on a cluster', async (t) => {
     assert.match(date, /^done, but .*JSON has no Date/);
   });
 
+  await t.test('workflow has many effects at once, and one that reaches its timeout', async () => {
+    const id = await client.call(counter.invite);
+    const [last, kind, detail] = await until(
+      'the result',
+      async () => (await client.query(counter.progress, { id })).result,
+    );
+    assert.deepEqual([last, kind], [19, 'GivenUp']);
+    assert.match(detail, /timeout of 50 ms/);
+  });
+
   await t.test('OpenAPI has the schemas, with references from its root', async () => {
     const { paths, components } = await (await fetch(`http://${service}/v1/openapi.json`)).json();
     const $ref = '#/components/schemas/add_arguments';

@@ -1,6 +1,7 @@
 // The program of cluster.test.js. Its migrations are in the directory of its package.
 
 const { writeSync } = require('node:fs');
+const { setTimeout: sleep } = require('node:timers/promises');
 const { App, Refused } = require('outrigger');
 
 const app = new App('counter', { migrations: 'migrations' });
@@ -35,6 +36,35 @@ app.outcome('mailed', mail, (tx, { result, error }, { to }) => {
 
 exports.send = app.command('send', (tx, { to }) => tx.effect(mail, { to }));
 exports.mails = app.query('mails', (db) => Object.fromEntries(db.sql('SELECT * FROM mails')));
+
+const GUESTS = 20;
+const arrived = [];
+
+// Each one ends only when all are in the same process.
+const meet = app.effect('meet', { atOnce: GUESTS }, async (_, { n }) => {
+  await new Promise((resolve) => {
+    if (arrived.push(resolve) >= GUESTS) for (const it of arrived) it();
+  });
+  return n;
+});
+
+const hang = app.effect('hang', { tries: 1, timeout: 50 }, ({ signal }) =>
+  sleep(1e6, null, { signal }),
+);
+
+const party = app.workflow('party', function* (flow) {
+  const guests = yield* flow.all(
+    ...Array.from({ length: GUESTS }, (_, n) => flow.effect(meet, { n })),
+  );
+  try {
+    yield* flow.effect(hang);
+  } catch (error) {
+    return [guests.at(-1), error.name, error.message];
+  }
+});
+
+exports.invite = app.command('invite', (tx) => tx.start(party));
+exports.progress = app.query('progress', (db, { id }) => db.workflow(id));
 
 if (require.main === module) {
   process.stdout.write('a line without an end');

@@ -40,6 +40,7 @@ test('page leads from npm pack to an upgraded cluster', { skip }, async (t) => {
   for (const it of [
     ...promised,
     'pass 1',
+    'only a paid seat is sold',
     "[ { seat: 7, guest: 'ann' } ]",
     'The cluster runs version',
   ]) {

@@ -1,6 +1,6 @@
 // The program of cases.json. python/test_cases.py has its twin.
 
-const { App, ConstraintFailed, Refused, fromJson, toDate } = require('outrigger');
+const { App, ConstraintFailed, Refused, TimedOut, fromJson, toDate } = require('outrigger');
 
 const TABLES = `CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT UNIQUE);
   CREATE TABLE timers (text TEXT PRIMARY KEY, id TEXT)`;
@@ -98,8 +98,76 @@ app.outcome('welcomed', welcome, (tx, { result }) => add(tx, JSON.stringify(resu
 
 app.every('yearly', { cron: '0 4 1 7 *', zone: 'Europe/Berlin' }, (tx) => add(tx, tx.now));
 
+const approval = app.message('Approval', { args: ({ by }) => ({ by }) });
+const debit = app.effect('debit', { atOnce: 100 }, () => 'never runs');
+const refund = app.effect('refund', () => {});
+
+const checkout = app.workflow('checkout', function* (flow, { cents }) {
+  yield* flow.call(note, { text: 'reserved' });
+  try {
+    const receipt = yield* flow.effect(debit, { cents });
+    const { by } = yield* flow.receive(approval, { timeout: 1000 });
+    yield* flow.sleep({ days: 1 });
+    return `${receipt} for ${by} after ${flow.now - START} ms`;
+  } catch (error) {
+    yield* flow.call(note, { text: error.name });
+    yield* flow.effect(refund, { cents });
+    throw error;
+  }
+});
+
+const patient = app.workflow('patient', { keep: 5000 }, function* (flow) {
+  try {
+    return (yield* flow.receive(approval, { timeout: 1000 })).by;
+  } catch (error) {
+    if (!(error instanceof TimedOut)) throw error;
+  }
+  yield* flow.sleep(1000);
+  return `${(yield* flow.receive(approval)).by}, late`;
+});
+
+const together = app.workflow('together', function* (flow, { end }) {
+  const steps = [flow.effect(charge, { cents: 1 }), flow.effect(debit, { cents: 2 })];
+  return [yield* flow.all(...steps, flow.call(note, { text: 'a', end })), yield* flow.all()];
+});
+
+const race = app.workflow('race', function* (flow) {
+  const [position, result] = yield* flow.first(flow.sleep(1000), flow.receive(approval));
+  return [position, result?.by ?? null];
+});
+
+const worker = app.workflow('worker', function* (flow, { end }) {
+  yield* flow.sleep(1000);
+  return yield* flow.call(note, { text: 'work', end });
+});
+
+const parent = app.workflow('parent', function* (flow, { end }) {
+  try {
+    return yield* flow.child(worker, { end });
+  } catch (error) {
+    if (error instanceof SoldOut) return error.message;
+    throw error;
+  }
+});
+
+const rounds = app.workflow('rounds', function* (flow, { left }) {
+  yield* flow.call(note, { text: (yield* flow.receive(approval)).by });
+  yield* flow.sleep(1000);
+  if (left > 1) yield* flow.again({ left: left - 1 });
+  return flow.id;
+});
+
+const workflows = { checkout, parent, patient, race, rounds, together, worker };
+
 const functions = [
   note,
+  app.command('start', (tx, { name, id, args }) => tx.start(workflows[name], args, { id })),
+  app.command('approve', (tx, { id, by }) => tx.send(id, approval, { by })),
+  app.command('abort', (tx, { id }) => tx.cancelWorkflow(id)),
+  app.query('progress', (db, { id }) => {
+    const found = db.workflow(id);
+    return found && [found.id, found.name, found.state, found.result, found.error !== null];
+  }),
   app.command('pay', (tx, { cents }) => {
     tx.effect(charge, { cents });
   }),

@@ -1,6 +1,15 @@
 // Only compiled. The compiler fails if a line after @ts-expect-error has no error.
 
-import { App, AppClient, Refused, Sandbox, type StandardSchema } from 'outrigger';
+import {
+  App,
+  AppClient,
+  type Flow,
+  Refused,
+  Sandbox,
+  type StandardSchema,
+  type Steps,
+  type Workflow,
+} from 'outrigger';
 
 type Same<A, B> =
   (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
@@ -129,3 +138,101 @@ is<string>()(waiting.args.guest);
 box.finish(waiting, { result: 'sent' });
 // @ts-expect-error
 box.finish(waiting, { result: 7 });
+
+// Effects that share a process.
+const paced = app.effect(
+  'paced',
+  { atOnce: 200, perSecond: 0.5, timeout: { seconds: 3 } },
+  (it) => it.signal.aborted,
+);
+// @ts-expect-error
+app.effect('slow', { timeout: '3s' }, () => {});
+
+// Workflows.
+const approval = app.message<{ by: string }>('Approval');
+const seated = app.message('Seated', { args: schema });
+const ping = app.message('Ping');
+const nap = app.workflow('nap', function* (flow) {
+  yield* flow.sleep({ days: 1 });
+});
+const round = app.workflow(
+  'round',
+  { args: schema, keep: { days: 1 } },
+  function* (flow, { seat }) {
+    if (seat > 9) return seat;
+    // @ts-expect-error
+    yield* flow.again({ seat });
+    // @ts-expect-error
+    yield* flow.again();
+    return yield* flow.again({ seat: `${seat + 1}` });
+  },
+);
+function* part(flow: Flow, seat: string): Steps<string> {
+  return yield* flow.effect(mail, { seat });
+}
+const order = app.workflow('order', function* (flow, { seat }: { seat: string }) {
+  is<Date>()(flow.now);
+  is<Hold>()(yield* flow.call(hold, { seat }));
+  is<null>()(yield* flow.call(tick, { n: 1 }));
+  is<boolean>()(yield* flow.effect(paced));
+  is<{ by: string }>()(yield* flow.receive(approval, { timeout: { days: 7 } }));
+  is<{ seat: number; guest: string }>()(yield* flow.receive(seated));
+  is<number>()(yield* flow.child(round, { seat }));
+  is<[null, string]>()(yield* flow.all(flow.child(nap), flow.effect(mail, { seat })));
+  is<Hold[]>()(yield* flow.all(...[seat].map((seat) => flow.call(hold, { seat }))));
+  const [position, result] = yield* flow.first(flow.receive(approval), flow.sleep(5));
+  if (position === 0) is<string>()(result.by);
+  else is<null>()(result);
+  is<number>()((yield* flow.first(...[1, 2].map((ms) => flow.sleep(ms))))[0]);
+  if (flow.changed('more')) yield* flow.again({ seat });
+  // @ts-expect-error
+  yield* flow.again({ seat: 7 });
+  // @ts-expect-error
+  yield* flow.call(hold, { seat: 7 });
+  // @ts-expect-error
+  yield* flow.call(hold);
+  // @ts-expect-error
+  yield* flow.call(without);
+  // @ts-expect-error
+  yield* flow.effect(hold, { seat });
+  // @ts-expect-error
+  yield* flow.all(flow.all(flow.sleep(1)));
+  // @ts-expect-error
+  yield* flow.first(part(flow, seat));
+  return yield* part(flow, seat);
+});
+is<Workflow<{ seat: string }, string>>()(order);
+// @ts-expect-error
+app.workflow('w1', async () => 1);
+// @ts-expect-error
+app.workflow('w2', async function* (flow) {
+  yield flow.sleep(1);
+});
+// @ts-expect-error
+app.workflow('w3', function* () {
+  yield Promise.resolve();
+});
+// @ts-expect-error
+app.workflow('w4', function* (flow) {
+  yield* flow.sleep(1);
+  return flow.now;
+});
+app.command('begin', (tx) => {
+  is<string>()(tx.start(order, { seat: '7' }, { id: 'order/7' }));
+  tx.send(tx.start(nap), ping);
+  tx.send('order/7', approval, { by: 'ann' });
+  tx.send('order/7', seated, { seat: '7' });
+  is<boolean>()(tx.cancelWorkflow('order/7'));
+  // @ts-expect-error
+  tx.start(order, { seat: 7 });
+  // @ts-expect-error
+  tx.start(order);
+  // @ts-expect-error
+  tx.send('order/7', approval, { by: 7 });
+  // @ts-expect-error
+  tx.send('order/7', approval);
+});
+app.query('progress', (db) => db.workflow('order/7'));
+is<string | null | undefined>()(box.workflow<string>('order/7')?.result);
+// @ts-expect-error
+client.call(order, { seat: '7' });

@@ -1,0 +1,104 @@
+// The options of effects, and their tries.
+
+const { QueryFailed, Refused, Unavailable, toReason } = require('./errors.js');
+const { toMs } = require('./values.js');
+
+/**
+ * @typedef {import('./program.js').Program} Program
+ * @typedef {{ effect: { id: string, name: string, time_ms: number, data: object }, attempt: number,
+ *   timeout_ms?: number }} Request
+ * @typedef {(error: unknown) => string} Report gets each exception, and returns its text
+ */
+
+const MAX_AT_ONCE = 1000;
+/** `setTimeout` fires at once after a longer delay. */
+const MAX_DELAY_MS = 2 ** 31 - 1;
+
+/** Returns the fields with which the node is asked for the effect. @param {string} name @param {any} options */
+function planOf(name, { tries, giveUpAfter }) {
+  if (tries !== undefined && !(Number.isInteger(tries) && tries >= 1 && tries < 2 ** 32)) {
+    throw new RangeError(
+      `${name}: tries must be a whole number, 1 or more; leave it out for no limit`,
+    );
+  }
+  return { tries, give_up_after_ms: giveUpAfter === undefined ? undefined : toMs(giveUpAfter) };
+}
+
+/** Returns the effect's entry in `hello`, if it shares a process. @param {string} name @param {any} options */
+function limitsOf(name, { atOnce, perSecond, timeout }) {
+  if ([atOnce, perSecond, timeout].every((it) => it === undefined)) return undefined;
+  if (atOnce !== undefined && !(Number.isInteger(atOnce) && atOnce >= 1 && atOnce <= MAX_AT_ONCE))
+    throw new RangeError(`${name}: atOnce must be a whole number from 1 to ${MAX_AT_ONCE}`);
+  if (perSecond !== undefined && !(Number.isFinite(perSecond) && perSecond > 0))
+    throw new RangeError(`${name}: perSecond must be a number above 0; leave it out for no limit`);
+  const timeoutMs = timeout === undefined ? undefined : toMs(timeout);
+  if (timeoutMs === 0) throw new RangeError(`${name}: timeout must be 1 ms or more`);
+  return { at_once: atOnce, per_second: perSecond, timeout_ms: timeoutMs };
+}
+
+/** Returns the answer to a request `perform`. @param {Program} program @param {Request} request @param {Report} report */
+async function perform(program, request, report) {
+  let work;
+  try {
+    work = prepare(program, request);
+  } catch (error) {
+    return { error: toReason(report(error)) };
+  }
+  return attempt(work, request, new AbortController().signal, report);
+}
+
+/**
+ * Returns the answer to a request `begin`. It waits for the effect also after the timeout, because
+ * the next try or a compensation must not overtake this try.
+ * @param {Program} program @param {Request} request @param {Report} report
+ */
+async function begin(program, request, report) {
+  let work;
+  try {
+    work = prepare(program, request);
+  } catch (error) {
+    return { error: toReason(/** @type {Error} */ (error).message), kind: 'unfit' };
+  }
+  const [controller, timeoutMs] = [new AbortController(), request.timeout_ms ?? MAX_DELAY_MS];
+  const abort = () => {
+    const reason = new Error(`${request.effect.name} has reached its timeout of ${timeoutMs} ms`);
+    controller.abort(Object.assign(reason, { name: 'TimeoutError' }));
+  };
+  const timer = setTimeout(abort, Math.min(timeoutMs, MAX_DELAY_MS));
+  try {
+    return await attempt(work, request, controller.signal, report);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** @param {Program} program @param {Request} request */
+function prepare(program, { effect: { name, data } }) {
+  const it = program.find(name, 'effect');
+  return { it, args: it.checkArgs(data) };
+}
+
+/** @param {ReturnType<typeof prepare>} work @param {Request} request @param {AbortSignal} signal @param {Report} report */
+async function attempt({ it, args }, { effect: { id, time_ms }, attempt }, signal, report) {
+  const context = { id, attempt, time: new Date(time_ms) };
+  // Not enumerable, because a program can send the whole object to its receiver.
+  Object.defineProperty(context, 'signal', { value: signal });
+  let result;
+  try {
+    result = await it.run(context, args);
+  } catch (error) {
+    // These two come from a client that the effect uses, and can pass.
+    const canPass = error instanceof Unavailable || error instanceof QueryFailed;
+    if (error instanceof Refused && !canPass)
+      return { result: { refused: toReason(error.message) } };
+    return { error: toReason(report(error)) };
+  }
+  try {
+    return { result: it.writeResult(result) };
+  } catch (error) {
+    // Another try would repeat the effect.
+    return { result: { refused: toReason(`done, but ${report(error)}`) } };
+  }
+}
+
+module.exports = { begin, limitsOf, perform, planOf };

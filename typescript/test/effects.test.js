@@ -1,0 +1,131 @@
+// Effects that share a process. The test speaks as the node does.
+
+const assert = require('node:assert/strict');
+const { spawn } = require('node:child_process');
+const { once } = require('node:events');
+const { createInterface } = require('node:readline');
+const { test } = require('node:test');
+const { App } = require('outrigger');
+const { Project } = require('./project.js');
+
+const PROGRAM = `const { App, Refused } = require('outrigger');
+  const { once } = require('node:events');
+  const app = new App('test', { migrations: {} });
+  const waiting = [];
+  const released = () => new Promise((resolve) => waiting.push(resolve));
+  const args = (it) => { if (!it.n) throw new Error('no n'); return it; };
+  app.effect('wait', { atOnce: 500, args }, (_, { n }) => released().then(() => n));
+  app.effect('release', { perSecond: 0.5 }, () => waiting.splice(0).reverse().map((it) => it()).length);
+  app.effect('obey', { timeout: { seconds: 2 } }, async ({ signal }) => {
+    await once(signal, 'abort');
+    throw signal.reason;
+  });
+  app.effect('ignore', { atOnce: 1 }, ({ signal }) => released().then(() => signal.aborted));
+  app.effect('forget', { atOnce: 1 }, () => {
+    Promise.reject(new Error('forgotten'));
+    return new Promise((resolve) => setImmediate(resolve));
+  });
+  app.effect('refuse', { atOnce: 1 }, () => { throw new Refused('no'); });
+  app.effect('alone', { tries: 1 }, (it) => [Object.keys(it), it.signal.aborted]);
+  app.run();`;
+const OPTIONS = { timeout: 60_000 };
+
+function start(t) {
+  const project = new Project(t);
+  project.install('.');
+  project.write({ 'main.js': PROGRAM });
+  const child = spawn(process.execPath, ['main.js'], { cwd: project.root });
+  t.after(() => child.kill());
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  const send = (request) => child.stdin.write(`${JSON.stringify(request)}\n`);
+  return {
+    child,
+    send,
+    begin: (id, name, data = {}, timeout_ms = 2 ** 40) =>
+      send({
+        op: 'begin',
+        id,
+        effect: { id: `${id}`, name, time_ms: 0, data },
+        attempt: 1,
+        timeout_ms,
+      }),
+    answer: async () => JSON.parse((await lines.next()).value),
+  };
+}
+
+test('only effects with a pace are listed, and the others run as before', OPTIONS, async (t) => {
+  const { send, answer } = start(t);
+  send({ op: 'hello' });
+  const { effects } = (await answer()).tables;
+  assert.deepEqual(
+    [effects.wait, effects.release, effects.obey, effects.alone],
+    [{ at_once: 500 }, { per_second: 0.5 }, { timeout_ms: 2000 }, undefined],
+  );
+  send({ op: 'perform', effect: { id: '1', name: 'alone', time_ms: 0, data: {} }, attempt: 1 });
+  assert.equal((await answer()).result, '[["id","attempt","time"],false]');
+});
+
+test('500 effects wait at once, beside effects that fail', OPTIONS, async (t) => {
+  const { child, begin, answer } = start(t);
+  const ids = Array.from({ length: 500 }, (_, at) => at + 1);
+  for (const n of ids) begin(n, 'wait', { n });
+  for (const [name, expected] of [
+    ['forget', { result: 'null' }],
+    ['refuse', { result: { refused: 'no' } }],
+    ['missing', { error: 'this version has no effect missing', kind: 'unfit' }],
+    ['wait', { error: 'the arguments of wait are invalid: no n', kind: 'unfit' }],
+  ]) {
+    begin(0, name);
+    assert.deepEqual(await answer(), { id: 0, ...expected });
+  }
+  assert.match(`${await once(child.stderr, 'data')}`, /forgotten/);
+  begin(0, 'release');
+  const answers = [];
+  while (answers.length <= ids.length) answers.push(await answer());
+  assert.deepEqual(
+    answers.filter(({ id }) => id),
+    ids.reverse().map((id) => ({ id, result: `${id}` })),
+  );
+});
+
+test('timeout aborts the signal, and the answer waits for the end', OPTIONS, async (t) => {
+  const { begin, answer } = start(t);
+  begin(1, 'ignore', {}, 1);
+  begin(2, 'obey', {}, 1);
+  assert.deepEqual(await answer(), {
+    id: 2,
+    error: 'TimeoutError: obey has reached its timeout of 1 ms',
+  });
+  begin(3, 'release');
+  assert.deepEqual(
+    [await answer(), await answer()].sort((a, b) => a.id - b.id),
+    [
+      { id: 1, result: 'true' },
+      { id: 3, result: '1' },
+    ],
+  );
+});
+
+test('process ends with its input, although an effect waits', OPTIONS, async (t) => {
+  const { child, begin } = start(t);
+  begin(1, 'obey');
+  child.stdin.end();
+  assert.deepEqual(await once(child, 'exit'), [0, null]);
+});
+
+test('wrong pace says what is allowed', () => {
+  for (const [options, message] of [
+    [{ atOnce: 0 }, /atOnce must be a whole number from 1 to 1000/],
+    [{ atOnce: 1001 }, /atOnce must be/],
+    [{ atOnce: 1.5 }, /atOnce must be/],
+    [{ perSecond: 0 }, /perSecond must be a number above 0/],
+    [{ perSecond: Number.POSITIVE_INFINITY }, /perSecond must be/],
+    [{ timeout: 0 }, /timeout must be 1 ms or more/],
+    [{ timeout: '3s' }, /a duration is/],
+  ]) {
+    assert.throws(
+      () => new App('test', { migrations: {} }).effect('a', options, () => {}),
+      message,
+    );
+  }
+});
