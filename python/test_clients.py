@@ -3,9 +3,11 @@
 import asyncio
 import contextlib
 import importlib
+import json
 import sqlite3
 import subprocess
 import sys
+import urllib.request
 from collections.abc import Iterator
 from datetime import timedelta
 from decimal import Decimal
@@ -35,8 +37,13 @@ def dev(directory: Path, program: Path, nodes: int = 1) -> Iterator[tuple[str, s
 
 @pytest.fixture(scope="module")
 def endpoint(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    def level() -> int:
+        with urllib.request.urlopen(f"http://{address}/v1/status") as status:
+            return int(json.load(status)["level"]["cluster"])
+
     with dev(tmp_path_factory.mktemp("shop"), ROOT / "examples/shop/shop.py") as (address, output):
         assert "warning" not in output
+        harness.until("workflows have their level", lambda: level() >= 12)
         yield address
 
 
@@ -108,7 +115,7 @@ def test_sandbox_begins_with_an_export_and_runs_the_newer_migrations(endpoint: s
     with Sandbox(shop.app, data=base / "shop.sqlite") as box:
         assert box.query(shop.search, "zoe") == [order]
         assert box.call(shop.place, "exported tea", "zoe").id > order.id
-        box.advance(timedelta(hours=1))  # Only the new order has a timer.
+        box.advance(timedelta(hours=1))  # Only the new order has a workflow.
         assert [it.state for it in box.query(shop.orders, "zoe")] == ["expired", "open"]
     wrong = App("shop", {**migrations, "4": "ALTER TABLE orders ADD paid NOT NULL"})
     with pytest.raises(RuntimeError, match="NOT NULL"):

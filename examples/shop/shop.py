@@ -1,4 +1,4 @@
-"""A shop on tables: stock, orders that expire, a charge with three tries, mails, a daily report, a search."""
+"""A shop on tables: stock, a workflow for each order, mails, a daily report, a search."""
 
 import re
 from dataclasses import dataclass
@@ -8,7 +8,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from outrigger import App, Effect, Outcome, Reader, Refused, Transaction
+from outrigger import App, Effect, Flow, Reader, Refused, Transaction
 
 app = App("shop", migrations="migrations", times="sqlite")
 Name = Annotated[str, Meta(max_length=200)]
@@ -22,6 +22,11 @@ class Order:
     price: Decimal
     placed: datetime
     state: str
+
+
+@dataclass
+class Payment:
+    amount: Decimal
 
 
 class SoldOut(Refused):
@@ -49,7 +54,7 @@ def place(tx: Transaction, item: str, customer: Name) -> Order:
     order = tx.one(Order, """
         INSERT INTO orders (item, customer, price, placed) VALUES (?, ?, ?, ?) RETURNING *""",
                    item, customer, price, tx.now)
-    tx.after(timedelta(minutes=15), expire, order.id)
+    tx.start(checkout, order.id, id=f"order/{order.id}")
     return order
 
 
@@ -58,27 +63,47 @@ def pay(tx: Transaction, order: int) -> None:
     """Begins to charge the customer."""
     if not (found := change(tx, order, "open", "paying")):
         raise Refused("this order is not open")
-    tx.effect(charge, order, found.price)
+    tx.send(f"order/{order}", Payment(found.price))
+
+
+@app.workflow
+async def checkout(flow: Flow, order: int) -> None:
+    try:
+        payment = await flow.receive(Payment, timeout=timedelta(minutes=15))
+    except Refused:  # The time is over, or an operator has cancelled the order.
+        await flow.call(put_back, order, "expired")
+        raise
+    try:
+        receipt = await flow.effect(charge, order, payment.amount)
+        await flow.call(confirm, order, receipt)
+    except Refused:
+        await flow.call(put_back, order, "declined")
+        await flow.effect(refund, order)  # A charge that was given up may still have happened.
+        raise
 
 
 @app.timer
-def expire(tx: Transaction, order: int) -> None:
-    put_back(tx, change(tx, order, "open", "expired"))
+def confirm(tx: Transaction, order: int, receipt: str) -> None:
+    if paid := change(tx, order, "paying", "paid"):
+        tx.effect(mail, paid.customer, f"You have paid {paid.price}: {receipt}")
 
 
-@app.effect(tries=3)
+@app.timer
+def put_back(tx: Transaction, order: int, state: str) -> None:
+    if ended := change(tx, order, "open", state) or change(tx, order, "paying", state):
+        tx.sql("UPDATE stock SET count = count + 1 WHERE item = ?", ended.item)
+
+
+@app.effect(tries=3, at_once=100)
 async def charge(effect: Effect, order: int, amount: Decimal) -> str:
     # Call the bank here. Give it effect.id as its idempotency key: this can run twice.
     print(f"charging {amount} for order {order}")
     return f"receipt-{effect.id}"
 
 
-@app.outcome(charge)
-def charged(tx: Transaction, outcome: Outcome[str], order: int, amount: Decimal) -> None:
-    if outcome.error is not None:
-        put_back(tx, change(tx, order, "paying", "declined"))
-    elif paid := change(tx, order, "paying", "paid"):
-        tx.effect(mail, paid.customer, f"You have paid {amount}: {outcome.result}")
+@app.effect
+async def refund(effect: Effect, order: int) -> None:
+    print(f"refunding order {order}, if it was charged")
 
 
 @app.effect(give_up_after=timedelta(days=1))
@@ -113,11 +138,6 @@ def search(db: Reader, words: Name) -> list[Order]:
 def change(tx: Transaction, order: int, old: str, new: str) -> Order | None:
     return tx.first(Order, "UPDATE orders SET state = ? WHERE id = ? AND state = ? RETURNING *",
                     new, order, old)
-
-
-def put_back(tx: Transaction, order: Order | None) -> None:
-    if order:
-        tx.sql("UPDATE stock SET count = count + 1 WHERE item = ?", order.item)
 
 
 if __name__ == "__main__":

@@ -38,7 +38,8 @@ def test_paid_order_stays_and_gets_a_mail(shop: Sandbox) -> None:
 def test_declined_card_frees_the_item(shop: Sandbox) -> None:
     shop.call(pay, shop.call(place, "tea", "ann").id)
     shop.finish(shop.effects[0], error="no money")
-    assert shop.sql("SELECT count FROM stock") == [(1,)]
+    assert shop.sql("SELECT count, state FROM stock, orders") == [(1, "declined")]
+    assert [it.name for it in shop.effects] == ["refund"]
 
 
 def test_repeated_request_places_one_order(shop: Sandbox) -> None:

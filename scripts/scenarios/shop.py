@@ -46,6 +46,17 @@ ISSUE = """    return tx.sql("INSERT INTO tickets VALUES (?, ?, ?, ?, entry_inde
 ANY_LUCK = "str(uuid.uuid4()), time.time_ns() // 1000"
 # Below level 9, every node runs the program.
 SAME_LUCK = "str(tx.random.random()), int(tx.now.timestamp())"
+# The shop of an earlier release has no workflow. Its orders still wait for this timer and this outcome.
+EARLIER_WORK = """@app.timer
+def expire(tx: Transaction, order: int) -> None:
+    if tx.one(str, "SELECT state FROM orders WHERE id = ?", order) == "open":
+        put_back(tx, order, "expired")
+
+@app.outcome(charge)
+def charged(tx: Transaction, outcome, order: int, amount: Decimal) -> None:
+    confirm(tx, order, outcome.result)
+
+if __name__"""
 PAGE = 10_000
 
 
@@ -203,7 +214,7 @@ class Shop(Caller):
         until("a backup follows", lambda: "Saved and tried" in (self.run.root / "archiver.log").read_text())
         self.results_from = max(begun, int(self.cluster.leader().await_status()["commit_index"]))
         (self.migrations / "004_search.sql").write_text(self.search)
-        self.source = (REPOSITORY / "examples/shop/shop.py").read_text()
+        self.source = (REPOSITORY / "examples/shop/shop.py").read_text().replace("if __name__", EARLIER_WORK)
         self.save_program(ANY_LUCK)
 
     def change_library(self, version: int) -> None:
@@ -259,8 +270,9 @@ class Shop(Caller):
         print(f"{count} faults, {done} upgrades and changes of the library")
 
     def check(self) -> None:
-        waits = "SELECT 1 FROM outrigger_work WHERE rule IS NULL UNION SELECT 1 FROM outrigger_effects"
-        until("no timer or effect waits", lambda: not self.rows(waits))
+        waits = """SELECT 1 FROM outrigger_work WHERE rule IS NULL UNION SELECT 1 FROM outrigger_effects
+            UNION SELECT 1 FROM outrigger_workflows WHERE ended_ms IS NULL"""
+        until("no timer, effect or workflow waits", lambda: not self.rows(waits))
         orders = self.all_rows("SELECT id, customer, state = 'paid' FROM orders")
         ((stock, money, history, unfinished),) = self.rows("""
             SELECT (SELECT count FROM stock), (SELECT total(price) FROM orders WHERE state = 'paid'),
