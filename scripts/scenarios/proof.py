@@ -118,7 +118,7 @@ class Deliveries(Caller):
         # A copy: the nodes would notice an edit during the run.
         os.environ["PYTHONPATH"] = str(shutil.copytree(REPOSITORY / "python", run.root / "site-packages"))
         self.cluster.start("--", sys.executable, str(self.program))
-        until("the cluster has workflows", lambda: self.rows("SELECT 1 FROM sqlite_schema WHERE name = 'outrigger_workflows'"))
+        until("workflows have their level", lambda: self.cluster.leader().await_status()["level"]["cluster"] >= 12)
 
     def save_program(self, *changes: str) -> None:
         text = PROGRAM.replace("VERSION", " ".join(changes))
@@ -136,6 +136,12 @@ class Deliveries(Caller):
 
     def read(self, line: str) -> Any:
         return json.loads(self.operate(f"--output=json {line}"))
+
+    def submit(self, name: str, key: str, **args: object) -> Any:
+        """Calls in a thread, because a `Caller` never gives up."""
+        answers: list[Any] = []
+        self.run.thread(lambda: answers.append(self.call(name, key, **args)))
+        return until(f"{name} is answered", lambda: answers)[0]
 
     def expect_version(self, *changes: str) -> None:
         answer = until("the program answers", lambda: self.cluster.leader().post("query", "version {}"))
@@ -183,11 +189,11 @@ class Deliveries(Caller):
     def place_all(self) -> None:
         def await_waiting(count: int) -> None:
             waits = "SELECT count(*) FROM outrigger_work WHERE step IS NOT NULL"
-            until(f"{count} workflows wait", lambda: self.rows(waits)[0][0] >= count)
+            until(f"{count} workflows wait", lambda: self.rows(waits)[0][0] >= count, pause_s=0.2)
 
         for first in range(0, self.waiting, BATCH):
             count = min(BATCH, self.waiting - first)
-            expect("the answer of place", self.call("place", f"place-{first}", first=first, count=count), None)
+            expect("the answer of place", self.submit("place", f"place-{first}", first=first, count=count), None)
             await_waiting(first - 4 * BATCH)  # Each wait is short, however many workflows there are.
         await_waiting(self.waiting)
         self.run.say(f"{self.waiting} workflows wait")
@@ -293,7 +299,7 @@ class Deliveries(Caller):
         self.operate(f"timers fire {timeout}")
         self.await_order(7, "refused", f"{WAITING} release")
         self.operate("workflows show order/7", "TimedOut")
-        fired, cancelled = (self.call("remind_later", f"remind-{it}", order=8) for it in range(2))
+        fired, cancelled = (self.submit("remind_later", f"remind-{it}", order=8) for it in range(2))
         self.operate(f"timers fire {fired}")
         self.operate(f"timers cancel {cancelled}")
         for timer in (fired, cancelled, "nonsense"):
@@ -301,7 +307,7 @@ class Deliveries(Caller):
         self.await_order(8, "running", f"{WAITING} remind")
 
     def list_workflows(self) -> None:
-        self.call("place", "place-last", first=self.waiting, count=1)
+        self.submit("place", "place-last", first=self.waiting, count=1)
         self.await_order(self.waiting, "running", f"{WAITING} screen")
         counts = {"running": self.waiting - 7, "done": 5, "cancelled": 1, "dropped": 1, "refused": 1}
         expect("the states", self.read("workflows")["counts"], counts)

@@ -34,7 +34,7 @@ from shop import Caller, faults
 
 CLIENTS, PAGE, LEAST_FAULTS = 16, 2000, 3
 TIMEOUT_S = 2  # Of a call to the bank, and of the wait for the shipment.
-# What happens to the orders, in turn. The bank causes all but the first four.
+# What happens to the orders, in turn. All but the first four fates begin at the bank.
 FATES = ["shipped at once", "cancelled at once", "forgotten", "held", "cancelled in charge", "cancelled later",
          "declined", "never answered", "charged after refund", *["shipped later"] * 7]
 PROGRAM = '''import asyncio
@@ -156,6 +156,11 @@ UNDONE = r"reserve invoice( screen\d+)*( book)? release write_off"
 STEPS = {"done": r"reserve invoice( screen\d+)* book", "refused": UNDONE, "cancelled": f"|reserve|{UNDONE}"}
 
 
+def await_end(what: str, threads: list[threading.Thread], limit_s: int = PATIENCE_S) -> None:
+    """A `Caller` never gives up, so only threads call the program."""
+    until(what, lambda: not any(it.is_alive() for it in threads), limit_s)
+
+
 @dataclass
 class Order:
     number: int
@@ -217,6 +222,8 @@ class Orders(Caller):
         self.numbers = itertools.count(run.given.orders)  # For the orders around an upgrade.
         self.followers: list[threading.Thread] = []
         self.upgrades = 0
+        # How much of the given time is used. It passes slowly during an upgrade, so that most orders meet faults.
+        self.elapsed_s, self.is_upgrading = 0.0, False
         answer = self.answer
 
         class Teller(socketserver.StreamRequestHandler):
@@ -234,7 +241,7 @@ class Orders(Caller):
         os.environ["PYTHONPATH"] = str(shutil.copytree(REPOSITORY / "python", run.root / "site-packages"))
         # An upgrade waits until the old id of a wiped node counts as dead.
         self.cluster.start("--raft-flags=--dead-after-ms=10000", "--", sys.executable, str(self.program))
-        until("the cluster has workflows", lambda: self.rows("SELECT 1 FROM sqlite_schema WHERE name = 'outrigger_workflows'"))
+        until("workflows have their level", lambda: self.cluster.leader().await_status()["level"]["cluster"] >= 12)
 
     def save_program(self, source: str) -> None:
         steps = "".join(NEW_STEP.format(rule) for rule in range(self.upgrades))
@@ -278,32 +285,37 @@ class Orders(Caller):
         elif answer not in (False, "NoWorkflow"):
             self.wrong.append(f"{command} of {order} has got {answer}")
 
-    def place(self, number: int, fate: str) -> Order:
+    def place(self, number: int, fate: str) -> None:
         order = self.orders[number] = Order(number, fate)
         answer = self.call("place", f"place-{number}", number=number, price=order.price, is_held=fate == "held")
         if not isinstance(answer, int):
             self.wrong.append(f"{order} has got {answer}")
-            return order
+            return
         order.id = answer
         if fate.endswith("at once"):
             self.tell(order, "ship" if fate == "shipped at once" else "cancel")
-        return order
+
+    def keep_time(self) -> None:
+        for _ in turns(self.run, 0.05):
+            self.elapsed_s += 0.01 if self.is_upgrading else 0.05
 
     def buy(self, client: int) -> None:
-        began, given = time.monotonic(), self.run.given
-        for number, _ in zip(range(client, given.orders, CLIENTS), turns(self.run, 0)):
-            self.run.ended.wait(began + given.seconds * number / given.orders - time.monotonic())
+        given = self.run.given
+        for number in range(client, given.orders, CLIENTS):
+            while (early_s := given.seconds * number / given.orders - self.elapsed_s) > 0:
+                time.sleep(max(early_s, 0.05))
             self.place(number, FATES[(number + number // CLIENTS) % len(FATES)])
 
     def hold_order(self) -> None:
         """The order waits until the end, so each later upgrade has a workflow to prove."""
-        order = self.place(next(self.numbers), "held")
+        await_end("the order is placed", [self.run.thread(self.place, number := next(self.numbers), "held")])
+        order = self.orders[number]
         order.upgrades = self.upgrades
         waits = f"SELECT 1 FROM outrigger_steps WHERE workflow = 'order/{order.id}' AND kind = 'receive'"
         until("the order waits for its approval", lambda: self.rows(waits))
 
-    def upgrade_at(self, node: Node, trial_s: int = 60) -> tuple[int, str]:
-        done = self.run.outrigger("--data", str(node.data), "upgrade", f"--trial-time={trial_s}s")
+    def upgrade_at(self, node: Node) -> tuple[int, str]:
+        done = self.run.outrigger("--data", str(node.data), "upgrade")
         return done.returncode, done.stdout + done.stderr
 
     def reorder_steps(self) -> None:
@@ -314,48 +326,50 @@ class Orders(Caller):
         self.save_program(self.source)
 
     def add_step(self) -> None:
+        self.is_upgrading = True
+        until("orders are under way", lambda: self.bank.charges)
         self.upgrades += 1
         self.save_program(self.source)
-        # Three whole trials would take minutes on a busy machine. A trial that has compared too little is repeated.
-        trial_times = itertools.count(5, 10)
 
         def has_switched() -> bool:
             with ThreadPoolExecutor() as pool:
-                for _, output in pool.map(self.upgrade_at, self.cluster.nodes, itertools.repeat(next(trial_times))):
+                for _, output in pool.map(self.upgrade_at, self.cluster.nodes):
                     if "not fit" in output:
                         fail(f"a step behind flow.changed is refused: {output}")
             return self.cluster.leader().post("query", "upgrades {}") == str(self.upgrades).encode()
 
         until("the new version runs", has_switched, 3 * PATIENCE_S)
+        self.is_upgrading = False
         self.run.say("the new version runs")
         self.hold_order()
 
     def suffer(self, seconds: float, upgrades: int) -> None:
-        """In the first round of the faults, each hits the leader."""
-        began, kinds = time.monotonic(), faults(self.cluster)
+        """In the first round of the faults, each hits the leader. The first upgrade is early, so its trial is short."""
+        kinds = faults(self.cluster)
         for count, name in enumerate(itertools.cycle(random.sample(sorted(kinds), len(kinds))), 1):
+            if self.upgrades < upgrades and self.elapsed_s >= seconds * self.upgrades / upgrades:
+                self.run.say("upgrade with a new step")
+                self.add_step()
             time.sleep(random.uniform(0.5, 2))
             victim = self.cluster.leader() if count <= len(kinds) else random.choice(self.cluster.nodes)
             self.run.say(f"{name} {victim.name}")
             kinds[name](victim)
             self.cluster.heal()
-            if self.upgrades < upgrades and time.monotonic() > began + seconds * (self.upgrades + 1) / (upgrades + 2):
-                self.run.say("upgrade with a new step")
-                self.add_step()
-            if count >= LEAST_FAULTS and self.upgrades == upgrades and time.monotonic() > began + seconds:
+            if count >= LEAST_FAULTS and self.upgrades == upgrades and self.elapsed_s > seconds:
                 print(f"{count} faults, {upgrades} upgrades")
                 return
 
     def finish(self) -> None:
-        def approve(order: Order) -> None:
-            self.tell(order, "ship")
-            self.tell(order, "approve")
+        def approve(orders: list[Order]) -> None:
+            for order in orders:
+                self.tell(order, "ship")
+                self.tell(order, "approve")
 
-        with ThreadPoolExecutor(CLIENTS) as pool:
-            list(pool.map(approve, [it for it in self.orders.values() if it.fate == "held"]))
+        held = [it for it in self.orders.values() if it.fate == "held"]
+        await_end("all are approved", [self.run.thread(approve, held[at::CLIENTS]) for at in range(CLIENTS)])
         runs = "SELECT 1 FROM outrigger_workflows WHERE state = 'running' LIMIT 1"
         until("no workflow runs", lambda: not self.rows(runs), PATIENCE_S + len(self.orders) // 50, pause_s=0.3)
-        until("all messages are answered", lambda: not any(it.is_alive() for it in self.followers))
+        await_end("all messages are answered", self.followers)
         if left := self.rows("SELECT name FROM outrigger_work UNION SELECT name FROM outrigger_effects"):
             fail(f"timers, effects or failed work are left: {left}; {self.cluster.leader().command('timers')}")
 
@@ -411,10 +425,10 @@ def main() -> None:
         orders.hold_order()
         run.say("upgrade with a reordered step")
         orders.reorder_steps()
+        run.thread(orders.keep_time)
         clients = [run.thread(orders.buy, client) for client in range(CLIENTS)]
         orders.suffer(run.given.seconds, run.given.upgrades)
-        until("all clients have ended", lambda: not any(client.is_alive() for client in clients),
-              PATIENCE_S + run.given.orders // 20)
+        await_end("all clients have ended", clients, PATIENCE_S + run.given.orders // 20)
         run.say("the held orders are approved")
         orders.finish()
         orders.check()
