@@ -3,11 +3,9 @@
 import asyncio
 import contextlib
 import importlib
-import json
 import sqlite3
 import subprocess
 import sys
-import urllib.request
 from collections.abc import Iterator
 from datetime import timedelta
 from decimal import Decimal
@@ -37,13 +35,8 @@ def dev(directory: Path, program: Path, nodes: int = 1) -> Iterator[tuple[str, s
 
 @pytest.fixture(scope="module")
 def endpoint(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    def level() -> int:
-        with urllib.request.urlopen(f"http://{address}/v1/status") as status:
-            return int(json.load(status)["level"]["cluster"])
-
     with dev(tmp_path_factory.mktemp("shop"), ROOT / "examples/shop/shop.py") as (address, output):
         assert "warning" not in output
-        harness.until("workflows have their level", lambda: level() >= 12)
         yield address
 
 

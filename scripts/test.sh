@@ -9,7 +9,7 @@
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
 
-long_stages=(searches old-data known-bugs worlds nemesis mishaps upgrades effects archive shop tables-damage data cinema static chart)
+long_stages=(searches old-data known-bugs worlds nemesis mishaps upgrades effects archive shop workflows tables-damage data cinema static chart)
 
 usage() {
   sed -n '4,6s/^#   //p' "$0"
@@ -273,6 +273,8 @@ short_scenarios() {
   stage mishaps scenario mishaps 0
   stage effects scenario effects 600
   stage data scenario data 12
+  stage workflows scenario_of_the_shop workflows 300 15 --upgrades 1
+  stage proof scenario_of_the_shop proof 500
   stage containers containers
   wait_for scenarios_of_operators
   # These judge by the clock, and make little load.
@@ -304,6 +306,7 @@ long_form() { # STAGE
     effects) scenario effects 3000 --seconds 120 ;;
     archive) scenario archive 2 --seconds 3 ;;
     shop) scenario_of_the_shop shop 120 && invoices 16 && scenario_of_the_shop shop 0 --upgrades 1 --moments 5 --from 9c647e73 ;;
+    workflows) scenario_of_the_shop workflows 10000 600 && scenario_of_the_shop proof 100000 ;;
     tables-damage) scenario tables_damage 10 ;;
     data) scenario data 200 ;;
     cinema) scenario cinema --seconds 5 --late-ms 1000 ;;

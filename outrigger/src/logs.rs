@@ -118,7 +118,8 @@ pub(crate) fn last_failure(path: &Path) -> Option<String> {
     let line =
         log.lines().rfind(|line| matches!(ProgramLine::of(line), Some(ProgramLine::Failed)))?;
     let (reason, _pause) = line.split_once("reason=")?.1.rsplit_once(" pause_ms=")?;
-    Some(reason.trim_matches('"').to_owned())
+    // The log has escaped the text, nearly as JSON does.
+    Some(serde_json::from_str(reason).unwrap_or_else(|_other| reason.trim_matches('"').to_owned()))
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ mod differences;
 mod history;
 pub(crate) mod nodes;
 mod objection;
+mod proof;
 mod restart;
 mod snapshot;
 mod switch;

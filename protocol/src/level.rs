@@ -14,6 +14,7 @@
 //! | 9 | for tables: a command runs once. The entry at which results begin, result entries, and format 9 of the session table |
 //! | 10 | for tables: full-text search, savepoints, further functions, and migrations as other tools write them |
 //! | 11 | for tables: the edits of operators, which are scripts of SQL, imports and purges |
+//! | 12 | for tables: workflows, the edits for workflows and timers, and effects whose id follows from their cause |
 
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 pub type Level = u16;
 
 /// Highest level that this build knows.
-pub const KNOWN: Level = 11;
+pub const KNOWN: Level = 12;
 
 /// Entries name their caller from this level on, and tokens can be revoked.
 pub const CALLERS: Level = 6;

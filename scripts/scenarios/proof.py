@@ -118,7 +118,6 @@ class Deliveries(Caller):
         # A copy: the nodes would notice an edit during the run.
         os.environ["PYTHONPATH"] = str(shutil.copytree(REPOSITORY / "python", run.root / "site-packages"))
         self.cluster.start("--", sys.executable, str(self.program))
-        until("workflows have their level", lambda: self.cluster.leader().await_status()["level"]["cluster"] >= 12)
 
     def save_program(self, *changes: str) -> None:
         text = PROGRAM.replace("VERSION", " ".join(changes))

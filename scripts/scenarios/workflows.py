@@ -241,7 +241,6 @@ class Orders(Caller):
         os.environ["PYTHONPATH"] = str(shutil.copytree(REPOSITORY / "python", run.root / "site-packages"))
         # An upgrade waits until the old id of a wiped node counts as dead.
         self.cluster.start("--raft-flags=--dead-after-ms=10000", "--", sys.executable, str(self.program))
-        until("workflows have their level", lambda: self.cluster.leader().await_status()["level"]["cluster"] >= 12)
 
     def save_program(self, source: str) -> None:
         steps = "".join(NEW_STEP.format(rule) for rule in range(self.upgrades))

@@ -1,11 +1,14 @@
 //! What tables can do beyond [`Machine`](crate::machine::Machine), which is released and has no room for it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use protocol::internal::orders::{Ran, Repeated, Repetition, Setback};
+use protocol::internal::queues::Pace;
 use protocol::machine::versions::Version;
+use tokio::sync::watch;
 
-use crate::machine::{Entry, MachineError};
+use crate::machine::{Entry, MachineError, Position};
 
 /// A state machine whose program runs an entry once, on the leader. All copies repeat what it wrote.
 pub trait RunsOnce {
@@ -38,4 +41,13 @@ pub trait RunsOnce {
 
     /// Whether the tables were purged since they were last opened or restored.
     fn is_purged(&self) -> bool;
+
+    /// Returns the limits of the effects that share a process, by name.
+    fn paces(&self) -> BTreeMap<String, Pace>;
+
+    /// Returns the oldest effects that their workflow no longer wants.
+    fn withdrawn(&self) -> Vec<Position>;
+
+    /// Returns the count of the attempts at effects that have ended.
+    fn ended_attempts(&self) -> watch::Receiver<u64>;
 }

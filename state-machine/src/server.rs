@@ -31,6 +31,7 @@ use tracing::{debug, info, warn};
 
 use self::pieces::{Next, Pieces};
 use crate::any_machine::AnyMachine;
+use crate::host::attempts::{queues, tables_of};
 use crate::host::orders::{OrderError, keep_tables, obey};
 use crate::host::{PinnedSnapshot, SNAPSHOT_IDLE};
 use crate::kv;
@@ -162,11 +163,23 @@ impl<M: Machine> Connection<M> {
         self.machine.run_or_send(0, move |host| {
             // If the caller is gone, it could start an effect that nobody asks for.
             if !reply.is_closed() {
-                drop(reply.send(host.review(boot, &review)?));
+                drop(reply.send(host.review(boot, &review)?.map(|report| (report, queues(host)))));
             }
             Ok(())
         })?;
-        Ok(report.await.map_err(|_gone| AccessError::Stopping)??.into_result())
+        Ok(match report.await.map_err(|_gone| AccessError::Stopping)?? {
+            (report, Some(queues)) => queues.into_result(report),
+            (report, None) => report.into_result(),
+        })
+    }
+
+    async fn await_attempt(&self, count: u64) -> Result<CommandResult, AccessError> {
+        locked(&self.session.boot).ok_or(AccessError::NotAttached)?;
+        let asked = self.machine.ask(0, |host| Ok(tables_of(host).map(|it| it.ended_attempts())));
+        let mut ends = asked.await?.ok_or(AccessError::Stopping)?;
+        let count =
+            *ends.wait_for(|now| *now != count).await.map_err(|_gone| AccessError::Stopping)?;
+        Ok(CommandResult::Done(count.to_be_bytes().to_vec().into()))
     }
 
     /// Answers [`Query::for_checksum`]. Commands continue while another thread reads the state.
@@ -307,6 +320,9 @@ impl<M: Machine> StateMachineService for Connection<M> {
                 Err(OrderError::Access(error)) => Err(error.into()),
                 Err(error) => Ok(CommandResult::Refused(error.to_string().into())),
             },
+            MachineRequest::Call(Call::AwaitAttempt(count)) => {
+                Ok(self.await_attempt(count).await?)
+            }
             MachineRequest::Read(request, time_ms) => self.read(request, time_ms).await,
             MachineRequest::ReadMany(queries) => self.queries(bytes, queries).await,
             MachineRequest::Checksum(index) => Ok(self.checksum(index).await?),

@@ -177,11 +177,13 @@ pub(crate) enum Verb {
         #[command(subcommand)]
         action: Option<super::effects::Action>,
     },
-    /// List the timers of the program, and its failed timers and outcomes; retry or drop those
+    /// List the timers of the program, and its failed timers and outcomes; fire, cancel, retry or drop one
     Timers {
         #[command(subcommand)]
         action: Option<super::timers::Action>,
     },
+    /// List the workflows of the program, show the steps of one, or act on one
+    Workflows(super::workflows::Workflows),
     /// Skip the entry at INDEX on all nodes, because it breaks the program
     ///
     /// Refused if a node has applied the entry, or does not answer.

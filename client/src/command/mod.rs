@@ -31,6 +31,7 @@ mod status;
 mod timers;
 mod top;
 mod watch;
+mod workflows;
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};

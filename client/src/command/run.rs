@@ -174,6 +174,7 @@ async fn ask(client: &Client, common: &Common, verb: Verb) -> Result<Report, Cli
         Verb::Recompute { unchecked } => program::recompute(client, unchecked, common).await,
         Verb::Sql(sql) => Box::pin(sql.run(client, common.output)).await,
         Verb::Timers { action } => super::timers::run(client, action).await,
+        Verb::Workflows(workflows) => Box::pin(workflows.run(client)).await,
         Verb::Effects { action } => super::effects::run(client, action).await,
         Verb::Quarantine { index } => {
             let quarantined_at = client.quarantine(index).await?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 use clap::{Args, Subcommand};
 use protocol::client::operator::{CallError, Operator, Request, Timers};
+use protocol::internal::edits::Edit;
 use protocol::machine::timers::{LEVEL, Listing, MAX_EVENTS, MAX_LISTED, Selection, Work};
 use serde_json::json;
 
@@ -30,6 +31,16 @@ pub(crate) enum Action {
     Retry(Which),
     /// Forget failed work, without running it
     Drop(Which),
+    /// Run a waiting timer now, in place of its time. Only for a program with tables. Exit code 1 if it fails
+    Fire {
+        /// As in the list
+        id: String,
+    },
+    /// Remove a waiting timer. Only for a program with tables
+    Cancel {
+        /// As in the list
+        id: String,
+    },
 }
 
 #[derive(Clone, Debug, Args)]
@@ -54,6 +65,22 @@ pub(super) async fn run(client: &Client, action: Option<Action>) -> Result<Repor
                 "failed": failed, "refused": refused, "keeps_failed_work": keeps_failed_work,
             });
             Ok(Report::new(text(&listing, keeps_failed_work), json))
+        }
+        Action::Fire { id } => {
+            let result =
+                super::workflows::edit(client, &Edit::Timer { id: id.clone(), fires: true })
+                    .await?;
+            let has_failed = result["has_failed"] == true;
+            let text = if has_failed {
+                format!("The timer {id} has failed, and is kept. See `outrigger timers`")
+            } else {
+                format!("Success! Fired the timer {id}")
+            };
+            Ok(Report::new(text, result).with_exit_code(has_failed.into()))
+        }
+        Action::Cancel { id } => {
+            super::workflows::edit(client, &Edit::Timer { id: id.clone(), fires: false }).await?;
+            Ok(Report::new(format!("Success! Cancelled the timer {id}"), json!({"cancelled": id})))
         }
         Action::Retry(which) => Ok(retried(&change(client, which, true).await?)),
         Action::Drop(which) => {

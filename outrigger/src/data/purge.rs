@@ -77,6 +77,9 @@ async fn run(source: &Source, waits_for_archives: bool) -> Result<ExitCode> {
     let (client, mut editor) = (source.client(), Editor::new(source));
     let stopped = |error| anyhow!("the purge is not complete: {error}");
     let waiting: Vec<[u64; 3]> = select(&client, WAITING).await.map_err(stopped)?;
+    // Below level 12, there is no such table.
+    let workflows: Vec<[u64; 1]> =
+        select(&client, "SELECT count(*) FROM outrigger_workflows").await.unwrap_or_default();
     let first = editor.write(&Edit::Purge { rest: None }).await.map_err(stopped)?;
     let (mut entry, mut rest) =
         (first.committed, serde_json::from_value::<Option<_>>(first.result)?);
@@ -133,6 +136,9 @@ async fn run(source: &Source, waits_for_archives: bool) -> Result<ExitCode> {
             .iter()
             .map(|it| format!("  {it}")),
     );
+    lines.extend(workflows.iter().filter(|[count]| *count > 0).map(|[count]| {
+        format!("  the arguments, steps and messages of workflows, until these are deleted (workflows: {count}); see `outrigger workflows`")
+    }));
     print_line(&lines.join("\n"))?;
     if missed.is_empty() {
         return Ok(ExitCode::SUCCESS);

@@ -33,7 +33,7 @@ use super::nodes::{Change, Node};
 use super::objection::Objection;
 use super::snapshot::{client_of, take_snapshot};
 use super::trial::Trial;
-use super::waiting;
+use super::{proof, waiting};
 use crate::commands::print;
 use crate::control::Description;
 
@@ -165,6 +165,11 @@ async fn try_each_alone(
         None => read(change).await?.1,
     };
     let (old, new) = Box::pin(load_both(change, node, &now)).await?;
+    // Before any entry, because its timers would let workflows move with the new code.
+    let proven = match proof::run(&new, change, &now, terms.is_forced).await {
+        Err(objection) if !terms.is_forced => return Err(objection),
+        proven => proven,
+    };
     // Their migrations run at this entry, so that no command repeats them.
     let (last, mut entry) = (now.start(), Entry::with_event(&Event::default(), now.time_ms.max(1)));
     entry.header.term = last.term.0;
@@ -184,7 +189,7 @@ async fn try_each_alone(
                 "Nothing is compared, because the old version {fault}\n{}",
                 waiting::NOT_TRIED
             ));
-            return Ok(());
+            return proven;
         }
     };
     let mut comparison = Comparison::new(terms.limit);
@@ -200,7 +205,7 @@ async fn try_each_alone(
         print(waiting::NOT_TRIED);
     }
     print(&comparison.untried());
-    comparison.objection().map_or(Ok(()), Err)
+    proven.and(comparison.objection().map_or(Ok(()), Err))
 }
 
 fn has_tables(node: &Node) -> bool {

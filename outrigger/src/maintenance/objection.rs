@@ -26,6 +26,9 @@ pub(super) enum Objection {
     /// It does not start, or cannot take over a state.
     #[error("the new version {0}")]
     Unusable(String),
+    /// With what to do about it.
+    #[error("{0}")]
+    Workflows(String),
     #[error("{0}")]
     NoRoom(String),
     #[error("cannot read the old commands of {node}: {reason}")]
@@ -48,6 +51,7 @@ impl Objection {
                  Give the trial more time with `upgrade --trial-time 10m`, or pass it with `upgrade --force`."
             ),
             Self::Unusable(_) => unusable(&self.to_string(), old),
+            Self::Workflows(_) => anyhow!("{self}\nThe cluster keeps version {old}."),
             Self::NoRoom(_) => anyhow!("{self}. Nothing was changed"),
             Self::Unreadable { .. } => anyhow!("{self}. Nothing was changed. Run `upgrade` again"),
         }
@@ -60,6 +64,7 @@ impl Objection {
             Self::OutOfTime { .. } => Some(format!(
                 "{self}. On this node, run `outrigger upgrade --trial-time 10m`, or `outrigger upgrade --force`"
             )),
+            Self::Workflows(text) => Some(text.clone()),
             Self::Unusable(_) | Self::NoRoom(_) | Self::Unreadable { .. } => None,
         }
     }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use protocol::compat::{Capabilities, MachineRequest, MachineState};
 use protocol::internal::orders::{Answer, Batch, Order, Piece, Ran};
+use protocol::internal::proof::{self, Proof};
 use protocol::level::{Level, SOUND_TABLES};
 use protocol::machine::agenda::{Position, Report, Review};
 use protocol::machine::calls::Call;
@@ -136,6 +137,19 @@ impl Trial {
             CommandResult::Done(found) => Ok(serde_json::from_slice(&found)?),
             CommandResult::Refused(_) | CommandResult::Skipped => Ok(None),
         }
+    }
+
+    /// Replays all workflows that wait. The state stays as it is.
+    pub(super) async fn prove(&self) -> Result<Proof> {
+        let mut proof = Proof::default();
+        while !proof.is_complete {
+            let query = format!("{} {}", proof::QUERY, serde_json::json!(proof)).into();
+            let answer = self
+                .ask(MachineRequest::Read(Query { boot: BOOT, min_applied_index: 0, query }, None))
+                .await?;
+            proof = serde_json::from_slice(&answer)?;
+        }
+        Ok(proof)
     }
 
     /// Such tables ask for an entry at once.

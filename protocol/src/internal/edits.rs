@@ -1,4 +1,5 @@
-//! An *edit* is what an operator does to the tables of a program: a script of SQL, a step of an import, or a step of a purge.
+//! An *edit* is what an operator does to the tables of a program: a script of SQL, a step of an import or of a purge, or something
+//! to a workflow or a timer.
 //!
 //! An edit is the body of an event, so only the leader runs it, and it has a result and writes like a command. Its first
 //! byte is 0, with which no JSON begins, and the rest is postcard. The log keeps these bytes, so a variant never changes.
@@ -38,6 +39,35 @@ pub enum Edit {
         /// The first and the last row of the idempotency keys that are left. `None` begins with all keys.
         rest: Option<(i64, i64)>,
     },
+    /// Acts on a workflow. The result has its `state` and its `error` afterwards.
+    Workflow {
+        /// Of the workflow.
+        id: String,
+        /// What happens to it.
+        action: Action,
+    },
+    /// Ends a timer that waits. The result says whether it `has_failed`.
+    Timer {
+        /// Of the timer.
+        id: String,
+        /// Whether it runs now. Otherwise it never runs.
+        fires: bool,
+    },
+}
+
+/// What an operator does to a workflow.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Action {
+    /// A workflow that has failed, or is parked, goes on.
+    Retry,
+    /// Its function gets `Cancelled`.
+    Cancel,
+    /// Its function is neither woken nor proven.
+    Park,
+    /// It ends without its function.
+    Drop,
+    /// It gets a message: the name of its type, and its JSON.
+    Send(String, String),
 }
 
 /// A step of an import. Its rows wait in tables of the node, and the last step lets all of them become visible.
@@ -183,6 +213,14 @@ impl Edit {
         postcard::from_bytes(event.strip_prefix(&[FIRST_BYTE])?).ok()
     }
 
+    /// Returns the first level that has this edit.
+    pub fn level(&self) -> Level {
+        match self {
+            Self::Sql { .. } | Self::Import { .. } | Self::Purge { .. } => LEVEL,
+            Self::Workflow { .. } | Self::Timer { .. } => super::WORKFLOWS_LEVEL,
+        }
+    }
+
     /// Whether a full disk or quota refuses this event. An operator's SQL passes, because it may free the room.
     pub fn needs_room(event: &[u8]) -> bool {
         matches!(
@@ -196,6 +234,18 @@ impl Edit {
         match self {
             Self::Sql { script, is_dry: false } => format!("an operator runs: {script}"),
             Self::Sql { script, is_dry: true } => format!("an operator tries and undoes: {script}"),
+            Self::Timer { id, fires: true } => format!("an operator fires the timer {id}"),
+            Self::Timer { id, fires: false } => format!("an operator cancels the timer {id}"),
+            Self::Workflow { id, action } => {
+                let verb = match action {
+                    Action::Retry => "retries".to_owned(),
+                    Action::Cancel => "cancels".to_owned(),
+                    Action::Park => "parks".to_owned(),
+                    Action::Drop => "drops".to_owned(),
+                    Action::Send(name, _) => format!("sends {name} to"),
+                };
+                format!("an operator {verb} the workflow {id}")
+            }
             Self::Purge { .. } => "an operator purges the stored answers".to_owned(),
             Self::Import { step: Step::Begin(Plan { parts, merge }), .. } => {
                 let tables: Vec<_> = parts.iter().map(|it| it.table.as_str()).collect();
@@ -232,6 +282,7 @@ mod tests {
         };
         let merge = Some(Merge { taken: Taken::Overwrite, fires_triggers: false });
         let import = |step| Edit::Import { id: 3, number: 4, step };
+        let workflow = |action| Edit::Workflow { id: "w".into(), action };
         for (edit, bytes) in [
             (Edit::Sql { script: "s".into(), is_dry: true }, "0000017301"),
             (
@@ -243,6 +294,12 @@ mod tests {
             (import(Step::Finish), "0001060403"),
             (import(Step::Abandon), "0001060404"),
             (Edit::Purge { rest: Some((1, 2)) }, "0002010204"),
+            (workflow(Action::Retry), "0003017700"),
+            (workflow(Action::Cancel), "0003017701"),
+            (workflow(Action::Park), "0003017702"),
+            (workflow(Action::Drop), "0003017703"),
+            (workflow(Action::Send("n".into(), "1".into())), "0003017704016e0131"),
+            (Edit::Timer { id: "t".into(), fires: true }, "0004017401"),
         ] {
             assert_eq!(to_hex(&edit.encode()), bytes);
             assert_eq!(Edit::decode(&edit.encode()), Some(edit));

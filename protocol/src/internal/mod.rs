@@ -2,6 +2,8 @@
 
 pub mod edits;
 pub mod orders;
+pub mod proof;
+pub mod queues;
 
 use crate::level::Level;
 
@@ -10,6 +12,9 @@ pub const RESULTS_LEVEL: Level = 9;
 
 /// From this level on, the SQL that writes to tables may use full-text search, savepoints and further functions.
 pub const ORDINARY_SQL_LEVEL: Level = 10;
+
+/// From this level on, tables have workflows, and the id of an effect follows from its cause.
+pub const WORKFLOWS_LEVEL: Level = 12;
 
 /// Begins the answer to a command that has failed, or was skipped. A program's own refusal is JSON.
 pub const NOT_APPLIED: &str = "not applied: ";

@@ -26,6 +26,9 @@ pub enum Call {
     Timers(u64, Selection),
     /// Only for Outrigger's own tables: a piece of an order. Returns a piece of its answer.
     Order(Piece),
+    /// Only for Outrigger's own tables, from level 12 on: waits until their count of ended attempts at effects
+    /// is not this one. Returns the count, as 8 bytes in big-endian.
+    AwaitAttempt(u64),
 }
 
 /// The answer to [`Call::Describe`]. It holds until the next `attach`.
@@ -83,6 +86,7 @@ impl Call {
             Self::Describe(boot) => request.describe = Some(Describe { boot }),
             Self::Timers(boot, selection) => request.timers = Some(Timers { boot, selection }),
             Self::Order(piece) => request.order = Some(piece),
+            Self::AwaitAttempt(count) => request.await_attempt = Some(count),
         }
         let mut bytes = Vec::with_capacity(1 + request.encoded_len());
         bytes.push(first_byte);
@@ -91,7 +95,11 @@ impl Call {
     }
 
     pub(crate) fn decode(bytes: Bytes) -> Option<Self> {
-        let Request { apply, describe, timers, order } = Request::decode(bytes).ok()?;
+        let Request { apply, describe, timers, order, await_attempt } =
+            Request::decode(bytes).ok()?;
+        if let Some(count) = await_attempt {
+            return Some(Self::AwaitAttempt(count));
+        }
         if let Some(piece) = order {
             return Some(Self::Order(piece));
         }
@@ -180,6 +188,8 @@ struct Request {
     timers: Option<Timers>,
     #[prost(message, optional, tag = 4)]
     order: Option<Piece>,
+    #[prost(uint64, optional, tag = 5)]
+    await_attempt: Option<u64>,
 }
 
 #[derive(Message)]
@@ -286,6 +296,7 @@ mod tests {
         let recorded = b"\0\x1a\x0d\x08\x02\x12\x09\x08\x01\x10\x02\x18\x03\x22\x01i";
         assert_eq!(Call::Timers(2, selection).encode_after(0), recorded);
 
+        assert_eq!(Call::AwaitAttempt(0).encode_after(0), b"\0\x28\0");
         assert_eq!(Call::Describe(2).encode_after(0), b"\0\x12\x02\x08\x02");
         let answer = Description::new(Surroundings::new([("n".into(), "v".into())]), true);
         let recorded = b"\x0a\x06\x0a\x01n\x12\x01v\x10\x01";

@@ -2,19 +2,28 @@
 //!
 //! Only the end of an effect is written to the log. So a receiver that is down for a day costs no
 //! entries, but attempts and errors begin again with each leader.
+//!
+//! The effects of a name are a queue, so no decision looks at a backlog.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::client::effects::WaitingEffect;
+use protocol::internal::queues::{Pace, Queues};
 use protocol::machine::agenda::{
     Attempt, Event, MAX_RUNNING_EFFECTS, MAX_WAITING_EFFECTS, Position, Summary,
 };
+
+use crate::consensus::Index;
 
 const FIRST_PAUSE_MS: u64 = 1_000;
 const LONGEST_PAUSE_MS: u64 = 5 * 60 * 1_000;
 /// Timers can add any number of effects. A receiver that is down must not hide those of the others.
 const MAX_TRACKED_OF_A_NAME: usize = 2 * MAX_WAITING_EFFECTS;
 const MAX_TRACKED: usize = 10 * MAX_WAITING_EFFECTS;
+/// A name with a rate may make up for so much time in which nothing has started. Effects that wait for it start at ticks.
+const CATCH_UP_US: u64 = 20_000;
+/// With so many outcomes on their way to the state, no effect with a pace starts. Each command would wait behind all of them.
+const MAX_UNAPPLIED: usize = 256;
 /// An attempt that takes this long is shown.
 const SLOW_MS: u64 = 60 * 1_000;
 
@@ -22,8 +31,14 @@ const SLOW_MS: u64 = 60 * 1_000;
 #[derive(Debug, Default)]
 pub(super) struct Effects {
     waiting: BTreeMap<Position, Tracked>,
-    /// How many of these have each name.
-    counts: BTreeMap<String, usize>,
+    /// The same by name.
+    queues: BTreeMap<String, Queue>,
+    /// `None` for a program without tables.
+    paces: Option<BTreeMap<String, Pace>>,
+    /// For each name with a rate: when its next effect may start.
+    next_start_us: BTreeMap<String, u64>,
+    /// The effects that have an error.
+    failing: BTreeSet<Position>,
     /// For each name with too many: the first one that was left out.
     left_out: BTreeMap<String, Position>,
     /// The names for which old effects are listed again until they have too many, and how far that has come.
@@ -34,6 +49,16 @@ pub(super) struct Effects {
     running: BTreeMap<Position, u64>,
     /// Outcomes that the log does not have yet.
     ended: BTreeMap<Position, Event>,
+    /// The entries of the outcomes that the state does not have yet.
+    written: BTreeMap<Position, Index>,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    count: usize,
+    running: usize,
+    /// The effects that neither run nor have ended, by the time at which they are due.
+    idle: BTreeSet<(u64, Position)>,
 }
 
 #[derive(Debug)]
@@ -51,17 +76,19 @@ impl Effects {
     }
 
     pub(super) fn add(&mut self, position: Position, summary: Summary, now_ms: u64) {
-        if self.waiting.contains_key(&position) {
+        if self.waiting.contains_key(&position) || self.has_outcome(position) {
             return;
         }
-        let count = self.counts.get(&summary.name).copied().unwrap_or(0);
+        let count = self.queues.get(&summary.name).map_or(0, |it| it.count);
         if count >= MAX_TRACKED_OF_A_NAME || self.left_out.contains_key(&summary.name) {
             self.sought.remove(&summary.name);
             let first = self.left_out.entry(summary.name).or_insert(position);
             *first = position.min(*first);
             return;
         }
-        self.counts.insert(summary.name.clone(), count + 1);
+        let queue = self.queues.entry(summary.name.clone()).or_default();
+        queue.count += 1;
+        queue.idle.insert((now_ms, position));
         self.waiting
             .insert(position, Tracked { summary, attempts: 0, error: None, due_ms: now_ms });
     }
@@ -69,7 +96,7 @@ impl Effects {
     /// Returns from where to list again, because a name that had too many effects has room.
     pub(super) fn take_left_out(&mut self) -> Option<Position> {
         let has_room = |name: &String, _: &mut Position| {
-            self.counts.get(name).is_none_or(|count| *count <= MAX_TRACKED_OF_A_NAME / 2)
+            self.queues.get(name).is_none_or(|it| it.count <= MAX_TRACKED_OF_A_NAME / 2)
         };
         let taken: Vec<_> = self.left_out.extract_if(.., has_room).collect();
         let first = taken.iter().map(|(_, first)| *first).min();
@@ -94,13 +121,58 @@ impl Effects {
     }
 
     pub(super) fn remove(&mut self, position: Position) {
-        if let Some(Tracked { summary, .. }) = self.waiting.remove(&position)
-            && let Some(count @ 2..) = self.counts.remove(&summary.name)
+        let has_run = self.running.remove(&position).is_some();
+        if let Some(Tracked { summary, due_ms, .. }) = self.waiting.remove(&position)
+            && let Some(queue) = self.queues.get_mut(&summary.name)
         {
-            self.counts.insert(summary.name, count - 1);
+            (queue.count, queue.running) = (queue.count - 1, queue.running - usize::from(has_run));
+            queue.idle.remove(&(due_ms, position));
+            if queue.count == 0 {
+                self.queues.remove(&summary.name);
+            }
         }
-        self.running.remove(&position);
+        self.failing.remove(&position);
         self.ended.remove(&position);
+    }
+
+    /// The outcome of this effect is in the log. Within this term, that entry cannot be lost.
+    pub(super) fn note_written(&mut self, position: Position, entry: Index) {
+        self.remove(position);
+        self.written.insert(position, entry);
+    }
+
+    pub(super) fn note_applied(&mut self, applied: Index) {
+        self.written.retain(|_, entry| *entry > applied);
+    }
+
+    fn has_outcome(&self, position: Position) -> bool {
+        self.ended.contains_key(&position) || self.written.contains_key(&position)
+    }
+
+    pub(super) fn note_queues(&mut self, Queues { paces, withdrawn }: Queues, now_ms: u64) {
+        self.next_start_us
+            .retain(|name, at_us| paces.contains_key(name) && *at_us + CATCH_UP_US > now_ms * 1000);
+        self.paces = Some(paces);
+        for (position, attempt) in withdrawn {
+            let outcome = match attempt {
+                _ if self.running.contains_key(&position) || self.has_outcome(position) => continue,
+                Attempt::Done(result) => Ok(result),
+                Attempt::GivenUp(reason) | Attempt::Failed(reason) => Err(reason),
+                Attempt::Gone => continue,
+            };
+            self.remove(position);
+            let id = format!("{}-{}", position.0, position.1);
+            self.ended.insert(position, Event::outcome(&id, outcome));
+        }
+    }
+
+    fn pace(&self, name: &str) -> Option<Pace> {
+        self.paces.as_ref()?.get(name).copied()
+    }
+
+    fn next_start_us(&self, name: &str, now_ms: u64) -> u64 {
+        let earliest_us = (now_ms * 1000).saturating_sub(CATCH_UP_US);
+        self.next_start_us.get(name).map_or(earliest_us, |at_us| earliest_us.max(*at_us))
     }
 
     /// Whether an attempt runs, or its outcome is not in the log yet.
@@ -118,39 +190,58 @@ impl Effects {
 
     /// Returns the effects to start now: those that have been due for the longest time.
     ///
-    /// A name gets a place only while it has fewer than are free. So receivers that hang stop no other.
+    /// The names without a pace share their places. Such a name gets a place only while it has fewer than are free,
+    /// so receivers that hang stop no other.
     pub(super) fn due(&self, now_ms: u64) -> Vec<Position> {
-        let room = MAX_RUNNING_EFFECTS.saturating_sub(self.running.len() + self.ended.len());
-        let mut busy: BTreeMap<&str, usize> = BTreeMap::new();
-        for position in self.running.keys() {
-            *busy.entry(&self.waiting[position].summary.name).or_default() += 1;
+        let (mut due, mut sharing, mut busy) = (Vec::new(), Vec::new(), BTreeMap::new());
+        for (name, queue) in &self.queues {
+            let idle = queue.idle.iter().take_while(|(due_ms, _)| *due_ms <= now_ms);
+            if let Some(Pace { at_once, interval_us }) = self.pace(name) {
+                let first_us = self.next_start_us(name, now_ms);
+                let starts_us = (0..)
+                    .map(|before: u64| first_us.saturating_add(before.saturating_mul(interval_us)));
+                let in_time = idle.zip(starts_us).take_while(|(_, at_us)| *at_us <= now_ms * 1000);
+                let is_held = self.ended.len() + self.written.len() >= MAX_UNAPPLIED;
+                let places =
+                    if is_held { 0 } else { (at_once as usize).saturating_sub(queue.running) };
+                due.extend(in_time.take(places).map(|((_, position), _)| *position));
+            } else {
+                sharing.extend(idle.take(MAX_RUNNING_EFFECTS).map(|it| (*it, name)));
+                busy.insert(name, queue.running);
+            }
         }
-        let mut free = MAX_RUNNING_EFFECTS.saturating_sub(self.running.len());
-        let is_due = |(position, it): &(&Position, &Tracked)| {
-            it.due_ms <= now_ms
-                && busy.get(&*it.summary.name).is_none_or(|count| *count < free)
-                && !self.running.contains_key(position)
-                && !self.ended.contains_key(position)
+        let mut free = MAX_RUNNING_EFFECTS.saturating_sub(busy.values().sum());
+        let shares = |at: &&Position| {
+            self.waiting.get(at).is_some_and(|it| busy.contains_key(&it.summary.name))
         };
-        let mut due: Vec<_> = self.waiting.iter().take_while(|_| room > 0).filter(is_due).collect();
-        due.sort_by_key(|(_, it)| it.due_ms);
-        due.retain(|(_, it)| {
-            let count = busy.entry(&it.summary.name).or_default();
+        let room = free.saturating_sub(self.ended.keys().filter(shares).count());
+        sharing.sort_unstable();
+        sharing.retain(|(_, name)| {
+            let count = busy.entry(name).or_default();
             let may_start = *count < free;
             if may_start {
                 (*count, free) = (*count + 1, free - 1);
             }
             may_start
         });
-        due.into_iter().take(room).map(|(position, _)| *position).collect()
+        due.extend(sharing.into_iter().take(room).map(|((_, position), _)| position));
+        due
     }
 
     /// Marks the due effects as running. Returns them with the numbers of their attempts.
     pub(super) fn start(&mut self, now_ms: u64) -> Vec<(Position, u32)> {
         let due = self.due(now_ms);
         let start = |position| {
+            let name = &self.waiting.get(&position)?.summary.name;
+            if let Some(Pace { interval_us: interval_us @ 1.., .. }) = self.pace(name) {
+                let next_us = self.next_start_us(name, now_ms).saturating_add(interval_us);
+                self.next_start_us.insert(name.clone(), next_us);
+            }
             let tracked = self.waiting.get_mut(&position)?;
-            tracked.attempts = tracked.attempts.saturating_add(1);
+            let queue = self.queues.get_mut(&tracked.summary.name)?;
+            queue.idle.remove(&(tracked.due_ms, position));
+            (queue.running, tracked.attempts) =
+                (queue.running + 1, tracked.attempts.saturating_add(1));
             self.running.insert(position, now_ms);
             Some((position, tracked.attempts))
         };
@@ -162,13 +253,19 @@ impl Effects {
         else {
             return;
         };
+        let queue = self.queues.entry(tracked.summary.name.clone()).or_default();
+        queue.running -= 1;
         let outcome = match attempt {
             Attempt::Done(result) => Ok(result),
             Attempt::GivenUp(reason) => Err(reason),
             Attempt::Failed(reason) => {
-                let pause_ms = FIRST_PAUSE_MS << (tracked.attempts - 1).min(16);
-                tracked.due_ms = now_ms + pause_ms.min(LONGEST_PAUSE_MS);
-                tracked.error = Some(reason);
+                let pause_ms =
+                    (FIRST_PAUSE_MS << (tracked.attempts - 1).min(16)).min(LONGEST_PAUSE_MS);
+                let jitter_ms =
+                    self.paces.as_ref().map_or(0, |_| scatter(position, now_ms) % (pause_ms / 4));
+                (tracked.due_ms, tracked.error) = (now_ms + pause_ms - jitter_ms, Some(reason));
+                queue.idle.insert((tracked.due_ms, position));
+                self.failing.insert(position);
                 return;
             }
             Attempt::Gone => return self.remove(position),
@@ -178,11 +275,23 @@ impl Effects {
 
     /// Ends the pause of one effect, or of all.
     pub(super) fn retry(&mut self, only: Option<Position>, now_ms: u64) {
-        for (position, tracked) in &mut self.waiting {
-            if only.is_none_or(|only| only == *position) {
+        for position in self.failing.iter().filter(|it| only.is_none_or(|only| only == **it)) {
+            if let Some(tracked) = self.waiting.get_mut(position)
+                && let Some(queue) = self.queues.get_mut(&tracked.summary.name)
+                && queue.idle.remove(&(tracked.due_ms, *position))
+            {
                 tracked.due_ms = tracked.due_ms.min(now_ms);
+                queue.idle.insert((tracked.due_ms, *position));
             }
         }
+    }
+
+    /// Returns the effect whose id ends with the id that its receiver has got.
+    pub(super) fn find(&self, id: &str) -> Option<Position> {
+        let has_id = |it: &Tracked| it.summary.id.splitn(3, '-').nth(2) == Some(id);
+        let mut found = self.waiting.iter().filter(|(_, it)| has_id(it));
+        // The ids of a program without tables all end alike.
+        found.next().filter(|_| found.next().is_none()).map(|(position, _)| *position)
     }
 
     /// Describes the effects from this position on. `time_ms` is the cluster's time.
@@ -205,7 +314,8 @@ impl Effects {
     /// Names the oldest effect that has failed, and the oldest one that takes long.
     pub(super) fn warnings(&self, now_ms: u64) -> impl Iterator<Item = String> {
         let name = |it: &Tracked| format!("the effect {} ({})", it.summary.id, it.summary.name);
-        let failed = self.waiting.values().find_map(|it| {
+        let failed = self.failing.first().and_then(|position| {
+            let it = &self.waiting[position];
             let error = it.error.as_ref()?;
             Some(format!("{} has failed, and is tried again: {error}", name(it)))
         });
@@ -217,126 +327,10 @@ impl Effects {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn with(names: &[&str]) -> Effects {
-        let mut effects = Effects::default();
-        for (index, name) in (1..).zip(names) {
-            let (id, name) = (format!("{index}-0"), (*name).to_owned());
-            let summary = Summary { id, name, time_ms: 0, data: String::new() };
-            effects.add(Position(index, 0), summary, 0);
-        }
-        effects
-    }
-
-    #[test]
-    fn pauses_double_up_to_five_minutes() {
-        let (mut effects, mut now_ms) = (with(&["mail"]), 0);
-        for (attempt, pause_s) in (1..).zip([1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300]) {
-            assert_eq!(effects.start(now_ms), [(Position(1, 0), attempt)]);
-            effects.end(Position(1, 0), Attempt::Failed("down".to_owned()), now_ms);
-            now_ms += pause_s * 1000;
-            assert_eq!(effects.due(now_ms - 1), []);
-        }
-        effects.retry(None, now_ms - 1000);
-        assert_eq!(effects.due(now_ms - 1000), [Position(1, 0)]);
-        let warnings: Vec<_> = effects.warnings(now_ms).collect();
-        assert_eq!(warnings, ["the effect 1-0 (mail) has failed, and is tried again: down"]);
-    }
-
-    #[test]
-    fn effects_that_hang_leave_room_for_other_names() {
-        let mut effects = with(&[["mail"; 20], ["hook"; 20], ["sms"; 20]].concat());
-        let started = effects.start(0).into_iter().map(|(position, _)| position.0);
-        assert!(started.eq((1..=8).chain(21..=24).chain(41..=42)));
-        assert_eq!(effects.due(1), []);
-        effects.end(Position(41, 0), Attempt::Gone, 1);
-        assert_eq!(effects.due(1), [Position(43, 0)]);
-        assert_eq!([SLOW_MS - 1, SLOW_MS].map(|now_ms| effects.warnings(now_ms).count()), [0, 1]);
-    }
-
-    #[test]
-    fn name_with_too_many_effects_hides_no_other_and_loses_none() {
-        let mut effects = with(&[vec!["mail"; MAX_TRACKED], vec!["charge"]].concat());
-        let started = effects.start(0).into_iter().map(|(position, _)| position.0);
-        assert!(effects.has_room() && started.eq((1..=8).chain([100_001])));
-        (1..10_000).for_each(|index| effects.remove(Position(index, 0)));
-        assert_eq!(effects.take_left_out(), None);
-        effects.remove(Position(10_000, 0));
-        assert_eq!([(); 2].map(|()| effects.take_left_out()), [Some(Position(20_001, 0)), None]);
-        (0..=100_001).for_each(|index| effects.remove(Position(index, 0)));
-        assert!(effects.counts.is_empty());
-    }
-
-    /// Found by review: with a million mails that drained, the list never came to a new charge.
-    #[test]
-    fn backlog_is_listed_again_only_until_its_name_has_too_many() {
-        let mut effects = with(&["mail"]);
-        let summary = effects.waiting[&Position(1, 0)].summary.clone();
-        // Returns how many are listed, until the last mail has been passed.
-        let list = |effects: &mut Effects, mut from: Position| {
-            let mut listed = 0;
-            while let index @ ..=50_000 = from.0 + from.1.min(1) {
-                effects.add(Position(index, 0), summary.clone(), 0);
-                (from, listed) = (effects.list_after(Position(index, 0)), listed + 1);
-            }
-            listed
-        };
-        assert_eq!(list(&mut effects, Position(1, 0)), 50_000);
-        for (done, expected) in [(0, 10_001), (10_000, 10_001), (20_000, 10_000)] {
-            (1..=10_000).for_each(|index| effects.remove(Position(done + index, 0)));
-            let from = effects.take_left_out().unwrap();
-            assert_eq!(list(&mut effects, from), expected);
-            assert!(effects.waiting.keys().map(|it| it.0).eq(done + 10_001..=done + 30_000));
-        }
-        effects.forget_list();
-        assert_eq!(list(&mut effects, Position(30_001, 0)), 20_000);
-    }
-
-    /// Found by review: each return to the mails made the search for the last `sms` begin again.
-    #[test]
-    fn list_that_returns_for_one_name_keeps_its_progress_for_another() {
-        const END: u64 = 100_000;
-        let mut effects = with(&["sms"]);
-        let summary = effects.waiting[&Position(1, 0)].summary.clone();
-        // Lists at most so many, and returns the next index.
-        let list = |effects: &mut Effects, mut from: Position, most: u64| {
-            let index = |position: Position| position.0 + position.1.min(1);
-            for _ in 0..most {
-                let at @ ..=END = index(from) else { break };
-                let name = if at <= 25_000 { "sms" } else { "mail" }.to_owned();
-                effects.add(Position(at, 0), Summary { name, ..summary.clone() }, 0);
-                from = effects.list_after(Position(at, 0));
-            }
-            index(from)
-        };
-        assert_eq!(list(&mut effects, Position(1, 0), END), END + 1);
-        for (first_done, most, next) in [(1, 60_000, 80_001), (25_001, 30_001, END + 1)] {
-            (0..10_000).for_each(|index| effects.remove(Position(first_done + index, 0)));
-            let from = effects.take_left_out().unwrap();
-            assert_eq!(list(&mut effects, from, most), next);
-        }
-        assert!(effects.waiting.keys().map(|it| it.0).eq((10_001..=25_000).chain(35_001..=55_000)));
-    }
-
-    #[test]
-    fn effect_that_fails_again_and_again_does_not_starve_later_ones() {
-        let mut effects = with(&["mail"; 9]);
-        for (position, _) in effects.start(0) {
-            effects.end(position, Attempt::Failed(String::new()), 0);
-        }
-        assert_eq!(effects.due(LONGEST_PAUSE_MS)[0], Position(9, 0));
-    }
-
-    #[test]
-    fn outcome_waits_for_the_log_and_is_not_tried_again() {
-        let mut effects = with(&["mail"]);
-        effects.start(0);
-        effects.end(Position(1, 0), Attempt::Done("sent".to_owned()), 0);
-        assert_eq!(effects.due(LONGEST_PAUSE_MS), []);
-        let event = Event::outcome("1-0", Ok("sent".to_owned()));
-        assert_eq!(effects.ended(), [(Position(1, 0), event)]);
-    }
+/// Returns a number that looks random, so that effects which have failed together do not come back together.
+fn scatter(Position(entry, number): Position, now_ms: u64) -> u64 {
+    crc32c::crc32c([entry, number, now_ms].map(u64::to_le_bytes).as_flattened()).into()
 }
+
+#[cfg(test)]
+mod tests;

@@ -57,6 +57,16 @@ pub(crate) use self::view::View;
 use self::proposer::Proposer;
 use crate::consensus::{Index, LogId};
 
+/// Why the controllers run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Turn {
+    Tick,
+    /// Each fifth tick. Most controllers need no other.
+    Housekeeping,
+    /// Between ticks, there is news about the effects of tables.
+    Effects,
+}
+
 /// All controllers. Those without state are functions.
 #[derive(Debug, Default)]
 pub(crate) struct Controllers {
@@ -74,9 +84,13 @@ pub(crate) struct Controllers {
 }
 
 impl Controllers {
-    /// Call it once a tick. Most controllers only need to run at a tick of housekeeping.
-    pub(crate) fn run(&mut self, view: &View<'_>, is_housekeeping: bool) -> Actions {
-        let mut actions = Actions::default();
+    pub(crate) fn run(&mut self, view: &View<'_>, turn: Turn) -> Actions {
+        let (mut actions, is_housekeeping) = (Actions::default(), turn == Turn::Housekeeping);
+        if turn == Turn::Effects {
+            self.run_timers(view, false, &mut actions);
+            self.proposer.select(view, &mut actions.propose);
+            return actions;
+        }
         if is_housekeeping {
             self.health.run(view);
         }
@@ -86,13 +100,14 @@ impl Controllers {
             upgrade::run(view, &mut actions);
             quarantine::run(view, &mut actions);
             self.divergence.run(view, &mut actions);
+        } else if self.level.delays_commands && view.copy.has_tables && !view.is_refused() {
+            // The first command waits for all levels.
+            self.level.run(view, &mut actions);
         }
         self.results.run(view, &mut actions);
         self.quota.run(view);
         self.awaits_begin = begin::is_due(view);
-        if !(self.awaits_begin || self.level.delays_commands && view.copy.has_tables) {
-            self.timers.run(view, &mut actions);
-        }
+        self.run_timers(view, true, &mut actions);
         timers::set_time_back(view, &mut actions);
         self.tell_commit_index(view, &mut actions);
         self.proposer.select(view, &mut actions.propose);
@@ -100,6 +115,12 @@ impl Controllers {
             begin::run(view, &mut actions);
         }
         actions
+    }
+
+    fn run_timers(&mut self, view: &View<'_>, is_tick: bool, actions: &mut Actions) {
+        if !(self.awaits_begin || self.level.delays_commands && view.copy.has_tables) {
+            self.timers.run(view, is_tick, actions);
+        }
     }
 
     /// The core has given this place to an entry that [`Self::run`] has returned.

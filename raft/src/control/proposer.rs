@@ -37,7 +37,7 @@ impl Proposer {
             if (view.is_in_charge() || is_time && view.leads() && !view.is_refused())
                 && entry.level() <= view.sessions.level()
                 && (ends_work || !view.is_draining && !view.is_handing_over)
-                && !earlier.any(|earlier| excludes(earlier, &entry))
+                && (is_outcome(&entry) || !earlier.any(|earlier| excludes(earlier, &entry)))
             {
                 wanted.push(entry);
             }
@@ -47,7 +47,9 @@ impl Proposer {
     }
 
     pub(super) fn note_written(&mut self, entry: OwnEntry, place: LogId) {
-        self.open.push((entry, place));
+        if !is_outcome(&entry) {
+            self.open.push((entry, place));
+        }
     }
 
     /// Returns the command that an open quarantine skips. The state machine must not get it: it might
@@ -59,13 +61,17 @@ impl Proposer {
     }
 }
 
+/// There can be thousands of these, so their controller itself asks for each only once.
+fn is_outcome(entry: &OwnEntry) -> bool {
+    matches!(entry, OwnEntry::Outcome(..))
+}
+
 /// Whether `next` must wait until `open` is committed: its controller has not seen the effect yet.
 fn excludes(open: &OwnEntry, next: &OwnEntry) -> bool {
-    use OwnEntry::{Outcome, Quarantine, Switch};
+    use OwnEntry::{Quarantine, Switch};
     match (open, next) {
         // Both decide what becomes of a command that breaks the program.
         (Switch(..), Quarantine(_)) | (Quarantine(_), Switch(..)) => true,
-        (Outcome(open, _), Outcome(next, _)) => open == next,
         (OwnEntry::Work(open), OwnEntry::Work(next)) => open == next,
         (OwnEntry::Tagged(open), OwnEntry::Tagged(next)) => {
             discriminant(open) == discriminant(next)

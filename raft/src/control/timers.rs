@@ -4,8 +4,12 @@
 //! The agenda comes with the answer to each batch. A review asks for it where that is missing, lists
 //! the effects, and starts them. Before an effect starts, a round of heartbeats confirms that this
 //! node still leads. Nothing here outlives a term: the next leader finds its work in the state.
+//!
+//! The effects of tables wait for no tick: each answer of the state machine, the end of an attempt and the end of a
+//! round lead to the next step at once.
 
 use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus, MAX_SHOWN_EFFECTS};
+use protocol::internal::queues::Queues;
 use protocol::machine::agenda::{Agenda, LEVEL, MAX_LISTED_EFFECTS, Position, Report, Review};
 use tokio::sync::watch;
 
@@ -50,6 +54,8 @@ pub(crate) struct Timers {
     /// Since when each wake-up has left the state due.
     restless_since_ms: Option<u64>,
     round: Option<Round>,
+    /// Whether an attempt may have ended since the last review.
+    may_have_ends: bool,
     /// No effect starts while one of these callers waits. They do outlive a term.
     finishing: Vec<watch::Sender<bool>>,
     /// So does this.
@@ -92,7 +98,8 @@ pub(crate) enum Declined {
 }
 
 impl Timers {
-    pub(super) fn run(&mut self, view: &View<'_>, actions: &mut Actions) {
+    /// Between ticks, it only looks after the effects.
+    pub(super) fn run(&mut self, view: &View<'_>, is_tick: bool, actions: &mut Actions) {
         let (copy, term) = (&view.copy, view.status.term);
         let is_in_charge = view.is_in_charge() && !copy.is_loading;
         // The agenda ends with a switch to a version that has none.
@@ -124,11 +131,14 @@ impl Timers {
             actions
                 .propose
                 .extend(ended.map(|(position, event)| OwnEntry::Outcome(position, event)));
-            actions.propose.extend(self.is_wake_due(view).then_some(OwnEntry::Wake));
+            actions.propose.extend((is_tick && self.is_wake_due(view)).then_some(OwnEntry::Wake));
             let (time_ms, running_ms) = (view.clock.next_stamp_ms(), view.now_ms());
             self.next_wake = Wake { index: Index(0), time_ms, running_ms };
         }
-        self.failed_work.run(view, actions);
+        if is_tick {
+            self.failed_work.run(view, actions);
+            self.may_have_ends = true;
+        }
         if let Some(attachment) = reviewable {
             self.review(view, attachment, actions);
         }
@@ -136,8 +146,7 @@ impl Timers {
 
     pub(super) fn note_written(&mut self, entry: &OwnEntry, index: Index) {
         if let OwnEntry::Outcome(position, _) = entry {
-            // Within this term, the entry cannot be lost.
-            self.effects.remove(*position);
+            self.effects.note_written(*position, index);
         } else if *entry == OwnEntry::Wake {
             self.last_wake = Wake { index, ..self.next_wake };
         } else if let OwnEntry::SetTime { .. } = entry {
@@ -156,6 +165,19 @@ impl Timers {
         }
     }
 
+    /// Whether effects have waited only for a round that has now ended.
+    pub(crate) fn may_start(&self) -> bool {
+        self.round.is_some_and(|round| round.is_confirmed)
+    }
+
+    /// Takes what tables have said beside their report, and whether one of their attempts has ended.
+    pub(crate) fn note_tables(&mut self, queues: Option<Queues>, has_ends: bool, now_ms: u64) {
+        if let Some(queues) = queues {
+            self.effects.note_queues(queues, now_ms);
+        }
+        self.may_have_ends |= has_ends;
+    }
+
     /// No effect starts while the receiver lives. It gets whether all that ran have their outcome in
     /// the log.
     pub(crate) fn finish_effects(&mut self, caller: watch::Sender<bool>) {
@@ -170,6 +192,7 @@ impl Timers {
     }
 
     fn note_agenda(&mut self, index: Index, agenda: Agenda, now_ms: u64) {
+        self.effects.note_applied(index);
         if index >= self.last_wake.index {
             let is_due = agenda.wake_at_ms.is_some_and(|at_ms| at_ms <= self.last_wake.time_ms);
             self.restless_since_ms = is_due.then(|| self.restless_since_ms.unwrap_or(now_ms));
@@ -225,8 +248,9 @@ impl Timers {
         let may_list = self.problem.as_ref().is_none_or(|(_, at_ms)| now_ms >= at_ms + RELIST_MS);
         self.is_listing = self.is_list_stale && may_list && self.effects.has_room();
         let running = self.effects.running();
+        let collects = std::mem::take(&mut self.may_have_ends) && !running.is_empty();
         let start = if may_start { self.effects.start(now_ms) } else { Vec::new() };
-        if has_news || self.is_listing || !running.is_empty() || !start.is_empty() {
+        if has_news || self.is_listing || collects || !start.is_empty() {
             let list_from = self.is_listing.then_some(self.list_from);
             actions.review = Some(Review { list_from, start, running });
         }
@@ -308,10 +332,11 @@ impl Timers {
             EffectsRequest::Retry(Some(id)) | EffectsRequest::Drop(id) => Some(id),
             EffectsRequest::List | EffectsRequest::Retry(None) | EffectsRequest::Resume => None,
         };
-        let position = id.and_then(|id| Position::of(id));
+        let by_end = id.and_then(|id| self.effects.find(id));
+        let position = by_end.or_else(|| Position::of(id?));
         let shown = self.effects.shown(position.unwrap_or_default(), now_ms, time_ms);
         let effects: Vec<_> = shown.take(id.map_or(MAX_SHOWN_EFFECTS, |_| 1)).collect();
-        if let Some(id) = id {
+        if let Some(id) = id.filter(|_| by_end.is_none()) {
             let is_named = |known: &str| format!("{known}-").starts_with(&format!("{id}-"));
             if position.is_none() || !effects.iter().any(|it| is_named(&it.summary.id)) {
                 return Err(Declined::Unknown(id.clone()));

@@ -197,7 +197,9 @@ impl DigestEntries {
         if self.now > tick_before {
             // After the commands of clients, so that the time never goes back along the log.
             let is_housekeeping = self.now / HOUSEKEEPING_TICKS > tick_before / HOUSEKEEPING_TICKS;
-            self.run_controllers(is_housekeeping, &mut actions);
+            let turn =
+                if is_housekeeping { control::Turn::Housekeeping } else { control::Turn::Tick };
+            self.run_controllers(turn, &mut actions);
         }
         self.commits.time_ms = self.clock.next_stamp_ms();
         self.continue_transfer(&mut actions);

@@ -150,6 +150,29 @@ fn first_command_of_a_program_waits_for_the_level_that_checks_results() {
     }
 }
 
+/// Found by CI: a snapshot let the first migration run before the level that its SQL needs, and the cluster never worked.
+#[test]
+fn snapshot_of_a_new_cluster_does_not_end_the_wait_for_the_level() {
+    let new = |id| {
+        let mut node = Node::new(id, Restored::default(), commits(), Store::default());
+        node.stage = node.stage.with_first_command_delayed(true);
+        // The level waits for the third program for two seconds.
+        let program = attached(0, LogId::default(), "program", &format!("1+level.{KNOWN}"));
+        node.answers.extend((id != NodeId(3)).then_some(program));
+        node
+    };
+    let mut nodes = three(new, 50);
+    let meta = nodes[0].stage.raft().describe(nodes[0].machine.applied.index).unwrap();
+    nodes[0].inbox.push(EntriesEvent::SnapshotTaken { meta, oldest: Index(0) });
+    nodes[0].inbox.push(EntriesEvent::CompactionIndex(Index(0)));
+    run(&mut nodes, 20);
+    assert!(nodes[0].stage.raft().snapshot().is_some());
+    let mut answer = nodes[0].submit(Kind::Apply, "x");
+    run(&mut nodes, 5);
+    assert_eq!(nodes[0].stage.commits().status().level, 0);
+    assert!(matches!(answer.try_recv(), Ok(Err(_))));
+}
+
 /// Found by review.
 #[test]
 fn level_from_a_wrong_greeting_is_not_passed_on() {

@@ -18,6 +18,7 @@ use crate::program::effect_workers::EffectWorkers;
 use crate::program::instance::successor::Successor;
 use crate::program::lock::LOCK_FILE;
 use crate::program::process::CommandLine;
+use crate::program::shared_effects::SharedEffects;
 use crate::program::{Instance, Launcher, Open};
 use crate::settings::ProcessConfig;
 use crate::tables;
@@ -100,9 +101,12 @@ pub(super) async fn run_program<L: Launcher>(
             runner.open(directory, choice).map_err(|error| MachineError::Program(error.to_string()))
         };
         let open_worker: Arc<Open<L>> = Arc::new(open_worker);
+        let shared = SharedEffects::new(effects.join("shared"), Arc::clone(&open_worker))
+            .map_err(MachineError::from)?;
         let program = program.with_performer(EffectWorkers::new(effects, Arc::clone(&open_worker)));
         let program = program.with_successor(Successor::new(&next, Arc::clone(&open_worker)));
-        Ok(any_program(program, Setup::for_node(Some(QueryWorkers::new(queries, open_worker)))))
+        let setup = Setup::for_node(Some(QueryWorkers::new(queries, open_worker)));
+        Ok(any_program(program, setup.with_shared_effects(shared)))
     };
     let versions = async {
         is_locked.await.ok()?;

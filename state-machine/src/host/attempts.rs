@@ -3,9 +3,11 @@
 //! An attempt outlives connections, restarts of the program and terms. So an effect that runs here,
 //! or has succeeded, is not repeated because raft has missed that.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, TryRecvError};
 
+use protocol::internal::queues::{Pace, Queues};
 use protocol::machine::AccessError;
 use protocol::machine::agenda::{
     Attempt, Effect, MAX_EFFECT_BYTES, MAX_LISTED_EFFECTS, MAX_RUNNING_EFFECTS, Position, Report,
@@ -14,9 +16,12 @@ use protocol::machine::agenda::{
 use protocol::machine::failure::one_line;
 
 use super::Host;
+use crate::any_machine::AnyMachine;
 use crate::machine::{Machine, MachineError};
+use crate::runs_once::RunsOnce;
+use crate::tables::WITHDRAWN;
 
-/// Number of ended attempts that are kept after raft has stopped asking for them.
+/// Number of ended attempts that are kept after raft has stopped asking for them. Each place of a name with a pace adds one.
 const KEPT_ATTEMPTS: usize = 4 * MAX_RUNNING_EFFECTS;
 const MAX_ID_BYTES: usize = 100;
 /// Characters of the data that operators see.
@@ -26,20 +31,39 @@ const NO_PLACE: &str = "earlier attempts still run, and leave no room for this o
 
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
-    running: BTreeMap<Position, Receiver<Attempt>>,
-    /// The newest is the last. With whether a report has named it.
-    ended: Vec<(Position, Attempt, bool)>,
+    /// With the name of the effect, if that has a pace.
+    running: BTreeMap<Position, (Receiver<Attempt>, Option<String>)>,
+    /// How many of them have each such name, and how many have none.
+    counts: BTreeMap<Option<String>, usize>,
+    ended: BTreeMap<Position, Ended>,
+    /// How many have ended.
+    ends: u64,
+    paces: BTreeMap<String, Pace>,
+}
+
+#[derive(Debug)]
+struct Ended {
+    attempt: Attempt,
+    /// Whether a report has named it.
+    is_known: bool,
+    /// How many have ended before.
+    number: u64,
 }
 
 impl Attempts {
     fn collect(&mut self) {
-        self.running.retain(|position, running| {
+        self.running.retain(|position, (running, name)| {
             let attempt = match running.try_recv() {
                 Ok(attempt) => attempt,
                 Err(TryRecvError::Empty) => return true,
                 Err(TryRecvError::Disconnected) => Attempt::Failed(LOST.to_owned()),
             };
-            self.ended.push((*position, bounded(attempt), false));
+            self.counts.entry(name.take()).and_modify(|count| *count -= 1);
+            self.ended.insert(
+                *position,
+                Ended { attempt: bounded(attempt), is_known: false, number: self.ends },
+            );
+            self.ends += 1;
             false
         });
     }
@@ -47,21 +71,43 @@ impl Attempts {
     /// Forgets old ends, those that `raft` knows first. It does not ask soon for an attempt that a
     /// late call on an earlier connection has started.
     fn forget_old(&mut self, reported: &[(Position, Attempt)]) {
-        for (position, _, is_known) in &mut self.ended {
-            *is_known |= reported.iter().any(|(it, _)| it == position);
+        for (position, _) in reported {
+            self.ended.entry(*position).and_modify(|it| it.is_known = true);
         }
-        let known = self.ended.iter().filter(|(.., is_known)| *is_known).count();
-        let old = self.ended.extract_if(.., |(.., is_known)| *is_known);
-        old.take(known.saturating_sub(KEPT_ATTEMPTS)).for_each(drop);
-        self.ended.drain(..self.ended.len().saturating_sub(2 * KEPT_ATTEMPTS));
+        let kept = KEPT_ATTEMPTS + self.paces.values().map(|it| it.at_once as usize).sum::<usize>();
+        if self.ended.len() > 3 * kept {
+            let mut all: Vec<_> =
+                self.ended.iter().map(|(at, it)| (!it.is_known, it.number, *at)).collect();
+            all.sort_unstable();
+            for (.., position) in &all[..all.len() - 2 * kept] {
+                self.ended.remove(position);
+            }
+        }
     }
 
     /// `None` while it runs.
     fn end_of(&self, position: Position) -> Option<Attempt> {
-        let ended = self.ended.iter().rfind(|(it, ..)| *it == position).map(|it| it.1.clone());
+        let ended = || self.ended.get(&position).map(|it| it.attempt.clone());
         let lost = || Attempt::Failed(LOST.to_owned());
-        (!self.running.contains_key(&position)).then(|| ended.unwrap_or_else(lost))
+        (!self.running.contains_key(&position)).then(|| ended().unwrap_or_else(lost))
     }
+}
+
+/// Returns the tables of a state machine, if it has some.
+pub(crate) fn tables_of<M: Machine, T>(host: &mut Host<M, T>) -> Option<&mut dyn RunsOnce> {
+    (&mut host.machine as &mut dyn Any).downcast_mut().and_then(AnyMachine::runs_once)
+}
+
+/// Returns what tables say beside the report of the last review.
+pub(crate) fn queues<M: Machine, T>(host: &mut Host<M, T>) -> Option<Queues> {
+    let (withdrawn, attempts) = (tables_of(host)?.withdrawn(), &host.attempts);
+    let outcome = |position| match attempts.end_of(position)? {
+        Attempt::Failed(_) => Some((position, Attempt::GivenUp(WITHDRAWN.to_owned()))),
+        ended @ (Attempt::Done(_) | Attempt::GivenUp(_) | Attempt::Gone) => Some((position, ended)),
+    };
+    // They are few, because a result can be long, and all must fit into one answer.
+    let withdrawn = withdrawn.into_iter().filter_map(outcome).take(MAX_RUNNING_EFFECTS).collect();
+    Some(Queues { paces: attempts.paces.clone(), withdrawn })
 }
 
 impl<M: Machine, T> Host<M, T> {
@@ -87,13 +133,21 @@ impl<M: Machine, T> Host<M, T> {
                 Err(error) => report.problem = Some(error.to_string()),
             }
         }
+        self.attempts.paces = tables_of(self).map(|it| it.paces()).unwrap_or_default();
         self.attempts.collect();
         for (position, attempt) in start {
             let ended = self.start(*position, *attempt)?;
             report.ended.extend(ended.map(|attempt| (*position, attempt)));
         }
         let ended = running.iter().filter_map(|it| Some((*it, self.attempts.end_of(*it)?)));
-        report.ended.extend(ended);
+        // The others come with a later report.
+        let mut bytes = 0;
+        report.ended.extend(ended.take_while(|(_, attempt)| {
+            if let Attempt::Done(text) | Attempt::GivenUp(text) | Attempt::Failed(text) = attempt {
+                bytes += text.len();
+            }
+            bytes <= MAX_RUNNING_EFFECTS * MAX_EFFECT_BYTES
+        }));
         self.attempts.forget_old(&report.ended);
         Ok(Ok(report))
     }
@@ -105,12 +159,19 @@ impl<M: Machine, T> Host<M, T> {
             Ok(_) => return Ok(Some(Attempt::Gone)),
             Err(error) => return Ok(Some(Attempt::Failed(error.to_string()))),
         };
+        let pace = self.attempts.paces.get(&effect.name);
+        let (name, places) = pace.map_or((None, MAX_RUNNING_EFFECTS), |it| {
+            (Some(effect.name.clone()), it.at_once as usize)
+        });
         Ok(match self.attempts.end_of(position) {
-            Some(Attempt::Failed(_)) if self.attempts.running.len() >= MAX_RUNNING_EFFECTS => {
+            Some(Attempt::Failed(_)) if self.attempts.counts.get(&name) >= Some(&places) => {
                 Some(Attempt::Failed(NO_PLACE.to_owned()))
             }
             Some(Attempt::Failed(_)) => {
-                self.attempts.running.insert(position, self.machine.perform(effect, number));
+                *self.attempts.counts.entry(name.clone()).or_default() += 1;
+                self.attempts
+                    .running
+                    .insert(position, (self.machine.perform(effect, number), name));
                 None
             }
             running_or_final => running_or_final,
@@ -177,10 +238,13 @@ mod tests {
     fn end_that_no_report_has_named_outlasts_later_ones() {
         let (mut attempts, done) = (Attempts::default(), Attempt::Done(String::new()));
         for position in (0..1_000).map(|index| Position(index, 0)) {
-            attempts.ended.push((position, done.clone(), false));
+            attempts.ended.insert(
+                position,
+                Ended { attempt: done.clone(), is_known: false, number: position.0 },
+            );
             attempts.forget_old(&[(position.max(Position(1, 0)), done.clone())]);
         }
         assert_eq!(attempts.end_of(Position(0, 0)), Some(done));
-        assert_eq!(attempts.ended.len(), KEPT_ATTEMPTS + 1);
+        assert!(attempts.ended.len() <= 3 * KEPT_ATTEMPTS);
     }
 }

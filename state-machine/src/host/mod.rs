@@ -7,7 +7,7 @@
 //! the ticket back with the answer. If a method returns `Err`, the state machine is broken: the
 //! process ends, and the call is not acknowledged.
 
-mod attempts;
+pub(crate) mod attempts;
 pub(crate) mod orders;
 mod pinned;
 mod results;

@@ -20,7 +20,7 @@ use super::error::ProgramError;
 use super::instance::{Instance, Open};
 use super::launcher::Launcher;
 use super::lock::{self, LOCK_FILE};
-use super::performer::Performer;
+use super::performer::{NO_TRY, Performer};
 use super::processes::spawn;
 use crate::attachment::Attachment;
 use crate::machine::{MachineError, failed_attempt};
@@ -75,7 +75,7 @@ impl Job {
         if let Attempt::Failed(reason) = &mut end
             && self.tries.is_some_and(|tries| tries.load(Ordering::Acquire) < self.attempt)
         {
-            reason.insert_str(0, "it cannot run, and uses up no try: ");
+            reason.insert_str(0, NO_TRY);
         }
         drop(self.end.send(end));
     }

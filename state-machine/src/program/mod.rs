@@ -15,6 +15,7 @@
 //! | `running` | requests to a running program, and the checks of its answers |
 //! | `launcher`, `performer` | the traits by which simulations replace the processes |
 //! | `effect_workers` | further processes of the program, which perform its effects |
+//! | `shared_effects` | one further process, which performs many effects at a time |
 //! | `process` | the conversation with a running program: requests, answers, deadlines |
 //! | `socket` | waits for a program to connect to the Unix socket |
 //! | `child`, `stderr` | the child process: its start, its end, and what it prints |
@@ -44,6 +45,7 @@ pub(crate) mod process;
 pub(crate) mod processes;
 mod progress;
 pub(crate) mod running;
+pub(crate) mod shared_effects;
 pub(crate) mod socket;
 mod stderr;
 

@@ -8,6 +8,9 @@ use protocol::machine::versions::Version;
 
 use crate::machine::{Attachment, Attempt, Effect, failed_attempt};
 
+/// Stands before the error of an attempt that has not reached the function of its effect.
+pub(crate) const NO_TRY: &str = "it cannot run, and uses up no try: ";
+
 /// An effect worker: it performs the effects of a program. Simulations have a scripted one.
 pub trait Performer: Send + 'static {
     /// Begins an attempt with this version of the program, and returns at once.

@@ -180,6 +180,32 @@ impl Process {
         Ok(heard)
     }
 
+    /// Sends a request whose answer comes from [`Self::take_answers`].
+    pub(super) fn tell(
+        &mut self,
+        op: &'static str,
+        message: &Message,
+        limit: Duration,
+    ) -> Result<(), ProgramError> {
+        self.send(op, message, &mut self.deadline(op, limit))
+    }
+
+    /// Returns all further answers, for another thread. Nothing can be asked afterwards.
+    pub(super) fn take_answers(&mut self) -> Box<dyn Iterator<Item = Heard> + Send> {
+        match self.direct.take() {
+            Some(mut lines) => Box::new(iter::from_fn(move || lines.next(None).ok())),
+            None => {
+                Box::new(std::mem::replace(&mut self.answers, mpsc::sync_channel(0).1).into_iter())
+            }
+        }
+    }
+
+    /// Returns how the program has ended, if it has closed its side for that reason.
+    pub(super) fn why_ended(&mut self) -> Option<String> {
+        let why = self.why_closed("standard output");
+        (!matches!(why, ProgramError::Closed(_))).then(|| why.to_string())
+    }
+
     /// Whether the program has not yet read what is in its standard input.
     fn has_unread_request(&self) -> bool {
         self.listener.is_none()

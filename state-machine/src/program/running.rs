@@ -142,15 +142,21 @@ impl<C: Conversation> Running<C> {
         // In JSON, they can only be white space. A list in a frame may have them.
         json.retain(|byte| *byte != b'\n' && *byte != b'\r');
         let request = Request::Perform { effect: &Bytes::from(json), attempt };
-        let answer = match self.ask("perform", &request, time) {
-            Err(ProgramError::Reported(reason)) => return Ok(Attempt::Failed(reason)),
-            answer => answer?,
-        };
-        Ok(match one_result("perform", answer)? {
-            refused @ CommandResult::Refused(_) => Attempt::GivenUp(text(&refused)),
-            done @ (CommandResult::Done(_) | CommandResult::Skipped) => Attempt::Done(text(&done)),
-        })
+        let id = self.new_id();
+        attempt_of(self.exchange("perform", id, &request.encode(self.encoding, id), time)?)
     }
+}
+
+/// Reads the answer about an effect.
+pub(super) fn attempt_of(answer: Answer) -> Result<Attempt, ProgramError> {
+    let answer = match without_error("perform", answer) {
+        Err(ProgramError::Reported(reason)) => return Ok(Attempt::Failed(reason)),
+        answer => answer?,
+    };
+    Ok(match one_result("perform", answer)? {
+        refused @ CommandResult::Refused(_) => Attempt::GivenUp(text(&refused)),
+        done @ (CommandResult::Done(_) | CommandResult::Skipped) => Attempt::Done(text(&done)),
+    })
 }
 
 pub(crate) fn without_error(op: &'static str, answer: Answer) -> Result<Answer, ProgramError> {

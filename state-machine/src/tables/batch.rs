@@ -73,7 +73,8 @@ impl Tables {
         loop {
             let outcome = self.try_batch(rules, entries, &mut ended);
             let mut undone = self.sql.roll_back();
-            if self.is_behind {
+            // The batch may have changed the schema.
+            if self.is_behind || outcome.is_err() {
                 undone = undone.and_then(|()| self.sql.note_schema());
             }
             undone.map_err(failure("undoing a batch")).map_err(Fault::Machine)?;

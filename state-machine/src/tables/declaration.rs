@@ -6,7 +6,9 @@ mod strays;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use protocol::internal::queues::{MAX_AT_ONCE, Pace};
 use protocol::machine::failure::one_line;
 use protocol::machine::tables::{Refusal, UNKNOWN_NAME, is_name};
 use serde::Deserialize;
@@ -30,12 +32,56 @@ pub(crate) struct Declaration {
     pub(super) commands: BTreeMap<String, Signature>,
     pub(super) queries: BTreeMap<String, Signature>,
     pub(super) schedules: Schedules,
+    /// The effects that share a process.
+    pub(crate) effects: BTreeMap<String, Sharing>,
+    pub(super) workflows: BTreeMap<String, Workflow>,
     /// The JSON schemas to which signatures refer.
     pub(super) schemas: Map<String, Value>,
     /// What the program's library has to tell its author.
     pub(super) warnings: Vec<String>,
     /// Why this must not be a new version. For a version that a cluster runs already, they are warnings.
     pub(crate) flaws: Vec<String>,
+}
+
+/// The limits of an effect that shares its process.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Sharing {
+    at_once: Option<u32>,
+    per_second: Option<f64>,
+    timeout_ms: Option<u64>,
+}
+
+impl Sharing {
+    /// As many as a name gets whose effects have a process each.
+    const AT_ONCE: u32 = 8;
+
+    pub(crate) fn pace(&self) -> Pace {
+        let interval = self
+            .per_second
+            .map(|rate| Duration::try_from_secs_f64(1.0 / rate).unwrap_or(Duration::MAX));
+        let interval_us =
+            interval.map_or(0, |it| it.as_micros().try_into().unwrap_or(u64::MAX)).min(1 << 53);
+        Pace { at_once: self.at_once.unwrap_or(Self::AT_ONCE), interval_us }
+    }
+
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.timeout_ms.map(Duration::from_millis)
+    }
+
+    fn is_valid(&self) -> bool {
+        (1..=MAX_AT_ONCE).contains(&self.pace().at_once)
+            && self.per_second.is_none_or(|it| it > 0.0)
+            && self.timeout_ms != Some(0)
+    }
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Workflow {
+    /// How long it stays after its end.
+    pub(super) keep_ms: Option<u64>,
+    /// The names that its code gives to `changed`.
+    pub(super) changes: Vec<String>,
 }
 
 impl Migration {
@@ -60,6 +106,10 @@ pub(crate) enum DeclarationError {
     Json(#[from] serde_json::Error),
     #[error("the name {0:?} must have 1 to 100 letters, digits and _")]
     Name(String),
+    #[error(
+        "the effect {0} needs an at_once from 1 to {MAX_AT_ONCE}, and a per_second and a timeout above 0"
+    )]
+    Limits(String),
     #[error(transparent)]
     Layout(#[from] layouts::LayoutError),
 }
@@ -74,9 +124,14 @@ impl Declaration {
             .keys()
             .chain(it.queries.keys())
             .chain(it.schedules.keys())
+            .chain(it.effects.keys())
+            .chain(it.workflows.keys())
             .find(|name| !is_name(name))
         {
             return Err(DeclarationError::Name(one_line(name)));
+        }
+        if let Some((name, _)) = it.effects.iter().find(|(_, it)| !it.is_valid()) {
+            return Err(DeclarationError::Limits(name.clone()));
         }
         if let Some(directory) = &it.directory {
             let mut found = layouts::read(directory)?;

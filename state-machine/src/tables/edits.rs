@@ -1,6 +1,6 @@
 //! The [edits](protocol::internal::edits) of an operator.
 //!
-//! A script is a run like any other, and its statements are its writes. The node runs the other edits itself, without a time
+//! A script is a run like any other, and its statements are its writes. So are those for a workflow or a timer. The node runs the other edits itself, without a time
 //! limit. Such an edit is its own write, because it depends only on the tables.
 
 use std::time::Instant;
@@ -96,7 +96,9 @@ pub(super) fn execute(sql: &Sql, edit: &Edit, repeats: bool) -> Result<String, F
     let outcome = sql.guarded(Mode::Command, |_| Ok(())).and_then(|()| match edit {
         Edit::Import { id, number, step } => import::take_step(sql, (*id, *number, step), repeats),
         Edit::Purge { rest } => purge(sql, *rest).of_node(),
-        Edit::Sql { .. } => Err(rejected("a script is no write")),
+        Edit::Sql { .. } | Edit::Workflow { .. } | Edit::Timer { .. } => {
+            Err(rejected("this edit is no write"))
+        }
     });
     if matches!(outcome, Err(Failure::Machine(_))) || sql.db.is_autocommit() {
         return outcome;

@@ -1,11 +1,15 @@
-//! What one entry does: its due timers fire, and then its event or its command runs.
+//! What one entry does: its due timers fire, and then its event or its command runs. After each of these, the workflows
+//! that it has woken go on.
 //!
 //! Each call of the program is a *run*, in a savepoint. No result may tell where a batch begins, so
 //! deferred keys are checked after each run. A [`Manner`] says what becomes of a run that fails.
 
+mod operations;
+mod wake;
+
 use protocol::client::NO_ROOM;
-use protocol::internal::NOT_APPLIED;
 use protocol::internal::edits::Edit;
+use protocol::internal::{NOT_APPLIED, WORKFLOWS_LEVEL};
 use protocol::level::{Level, SOUND_TABLES};
 use protocol::machine::failure::{RAISED, at_entries, one_line};
 use protocol::machine::tables::{Invocation, Refusal, SQL_QUERY};
@@ -18,7 +22,8 @@ use super::edits::{self, Script};
 use super::run::{Answers, End, Kind, OneRequest, Ran, Rules, Run};
 use super::secret::Secret;
 use super::sql::{CONSTRAINT, Failure, INVALID_VALUE, Sql};
-use super::work::{self, Task};
+use super::work::{self, Followers, Task};
+use super::workflows::{self, Agent};
 use super::writes::Journal;
 use super::{Tables, keys, schedules};
 use crate::machine::{Agenda, CommandResult, Entry, EntryKind, Event, Position};
@@ -101,6 +106,8 @@ pub(super) struct Step<'a, M> {
     /// Of the next run, and of the next timer or effect.
     place: u64,
     number: u64,
+    /// The workflows that can go on.
+    woken: Vec<String>,
     writes: Xxh3,
     /// Whether the node has refused its command for a backlog. Nothing else is refused for one.
     is_overloaded: bool,
@@ -127,6 +134,7 @@ impl<'a, M: Manner> Step<'a, M> {
             time_ms,
             place: 0,
             number: 0,
+            woken: Vec::new(),
             writes,
             is_overloaded: false,
             tried: None,
@@ -137,6 +145,9 @@ impl<'a, M: Manner> Step<'a, M> {
     pub(super) fn apply(mut self, entry: &Entry) -> Result<(CommandResult, u64), M::Stop> {
         let edit = Edit::decode(&entry.command).filter(|_| entry.header.kind == EntryKind::Skip);
         let event = entry.event();
+        if self.tables.level >= WORKFLOWS_LEVEL && !self.tables.sql.has_workflows() {
+            workflows::begin(self.tables)?;
+        }
         if let Some(back_ms) = event.as_ref().and_then(|event| event.back_ms) {
             work::set_back(&self.tables.sql, back_ms)?;
             self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
@@ -149,6 +160,8 @@ impl<'a, M: Manner> Step<'a, M> {
                 self.tried = is_dry.then(Vec::new);
                 self.repair(&Script, &script, caller)
             }
+            (Some(Edit::Workflow { id, action }), _) => self.operate_workflow(&id, &action),
+            (Some(Edit::Timer { id, fires }), _) => self.operate_timer(&id, fires),
             (Some(edit), _) => self.edit(&edit, caller),
             (None, Some(Event { sql: Some(statement), .. })) => {
                 self.repair(&OneRequest, statement, caller)
@@ -156,7 +169,20 @@ impl<'a, M: Manner> Step<'a, M> {
             (None, Some(event)) => self.apply_event(event).map(|()| CommandResult::Skipped),
             (None, None) => self.command(&entry.command, caller),
         };
-        Ok((result?, self.writes.digest()))
+        let result = result?;
+        self.wake_workflows()?;
+        Ok((result, self.writes.digest()))
+    }
+
+    fn agent(&mut self) -> Agent<'_> {
+        let (index, time_ms) = (self.index, self.time_ms);
+        Agent {
+            sql: &self.tables.sql,
+            index,
+            time_ms,
+            number: &mut self.number,
+            woken: &mut self.woken,
+        }
     }
 
     /// Returns a run of this entry, without a caller or work.
@@ -164,7 +190,19 @@ impl<'a, M: Manner> Step<'a, M> {
         // Nodes of lower levels name none.
         let level: Option<Level> = Some(self.tables.level).filter(|it| *it >= SOUND_TABLES);
         let (index, time_ms) = (self.index, self.time_ms);
-        Run { kind, name, args, index, time_ms, caller: None, work: None, outcome: None, level }
+        Run {
+            kind,
+            name,
+            args,
+            index,
+            time_ms,
+            caller: None,
+            work: None,
+            outcome: None,
+            level,
+            workflow: None,
+            cause: None,
+        }
     }
 
     fn command(&mut self, command: &[u8], caller: Option<&str>) -> Result<CommandResult, M::Stop> {
@@ -270,10 +308,11 @@ impl<'a, M: Manner> Step<'a, M> {
             let rule = self.tables.declaration.schedules.get(&timer.name).map(|it| &it.rule);
             // An earlier version can have planned it.
             if timer.rule.is_none() || timer.rule.as_ref() == rule {
-                failures += usize::from(self.run_task(timer)?);
+                failures += usize::from(self.run_task(timer)?) + self.wake_workflows()?;
             }
             fired += 1;
         }
+        workflows::delete_ended(&self.tables.sql, self.time_ms)?;
         self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
         Ok(())
     }
@@ -284,7 +323,11 @@ impl<'a, M: Manner> Step<'a, M> {
             (&self.tables.sql, |id: &Option<String>| id.as_deref().and_then(Position::of));
         let task = if let Some(at) = at(&event.effect) {
             self.plans.have_changed = true;
-            work::end_effect(sql, at, event)?
+            let Followers { outcome, step } = work::end_effect(sql, at, event)?;
+            if let Some((id, Some(step))) = step {
+                self.agent().end_effect(&id, step, event)?;
+            }
+            outcome
         } else if let Some(at) = at(&event.fire) {
             let timer = work::take(sql, at, false)?;
             self.plans.wake_at_ms = work::next_due(sql)?;
@@ -299,7 +342,11 @@ impl<'a, M: Manner> Step<'a, M> {
             self.plans.wake_at_ms = work::next_due(sql)?;
             None
         } else if let Some(at) = at(&event.drop) {
-            work::take(sql, at, true).map(|_| None)?
+            // Nothing would wake such a workflow any more.
+            if let Some((id, _)) = work::take(sql, at, true)?.and_then(|it| it.workflow) {
+                self.agent().park(&id)?;
+            }
+            None
         } else {
             None
         };
@@ -308,10 +355,22 @@ impl<'a, M: Manner> Step<'a, M> {
 
     /// Returns whether it has failed, and is kept.
     fn run_task(&mut self, mut task: Task) -> Result<bool, M::Stop> {
+        if task.workflow.is_some() {
+            return self.wake_by_task(task);
+        }
         let (cluster, index, time_ms) = (self.tables.cluster, self.index, self.time_ms);
-        let (id, outcome) = (task.id(cluster), task.after.as_ref().map(|(_, outcome)| &**outcome));
+        let cause = task.find_cause(&self.tables.sql, time_ms)?;
+        let outcome = task.after.as_ref().map(|(_, outcome)| &**outcome);
+        // The program knows an effect by the id for its receiver.
+        let id =
+            task.cause.clone().filter(|_| outcome.is_some()).unwrap_or_else(|| task.id(cluster));
         let kind = if outcome.is_some() { Kind::Outcome } else { Kind::Timer };
-        let run = Run { work: Some(&id), outcome, ..self.new_run(kind, &task.name, &task.args) };
+        let run = Run {
+            work: Some(&id),
+            outcome,
+            cause: cause.as_deref(),
+            ..self.new_run(kind, &task.name, &task.args)
+        };
         let error = match self.run(&run)? {
             End::Value(_) => return Ok(false),
             // For a client, it is a result. But here nobody would learn that something is left undone.
@@ -327,12 +386,16 @@ impl<'a, M: Manner> Step<'a, M> {
             }
             End::Raised(error) | End::Failed(error) => error,
         };
+        self.keep_failed(task, error).map(|()| true)
+    }
+
+    fn keep_failed(&mut self, mut task: Task, error: String) -> Result<(), M::Stop> {
+        let (cluster, index, time_ms) = (self.tables.cluster, self.index, self.time_ms);
         task.keep(&self.tables.sql, index, time_ms)?;
-        self.writes.update(id.as_bytes());
+        self.writes.update(task.id(cluster).as_bytes());
         let work = task.describe(cluster, index, time_ms, Some(error));
         tracing::warn!(index, "{}", kept(&work));
-        self.manner.note_failed(self.tables, task.at, work)?;
-        Ok(true)
+        Ok(self.manner.note_failed(self.tables, task.at, work)?)
     }
 
     /// Calls the program. Unless that ends with a value, nothing has changed.
@@ -353,7 +416,7 @@ impl<'a, M: Manner> Step<'a, M> {
             }
             ran @ (Ran::Ended(_) | Ran::Slow | Ran::Broken(_)) => ran,
         };
-        let Answers { number, writes, has_planned, is_overloaded, .. } = answers;
+        let Answers { number, mut woken, writes, has_planned, is_overloaded, .. } = answers;
         self.is_overloaded = is_overloaded;
         let end = self.manner.judge(self.tables, run, place, ran)?;
         let sql = &self.tables.sql;
@@ -364,6 +427,7 @@ impl<'a, M: Manner> Step<'a, M> {
             return self.manner.undo_run(sql, run, place, &end).map(|()| end);
         }
         self.number = number;
+        self.woken.append(&mut woken);
         self.writes.update(&writes.digest().to_le_bytes());
         if has_planned {
             *self.plans = Plans { wake_at_ms: work::next_due(sql)?, have_changed: true };

@@ -21,6 +21,8 @@
 //! | `room` | keeps one batch of the leader from filling the disks |
 //! | `alarm` | stops a statement at its time limit |
 //! | `work`, `schedules`, `keys`, `same_json` | timers and effects, schedules, and idempotency keys, as rows |
+//! | `causes` | the ids of effects, which are the same after a restore |
+//! | `workflows` | their journals as rows, their wake-ups, and the proof of a new version |
 //! | `migrations` | brings the schema to that of the program |
 //! | `queries`, `cursors`, `openapi` | reads, on connections of their own |
 //! | `copies`, `checksum` | snapshots, restores and comparisons |
@@ -37,6 +39,7 @@
 mod advice;
 mod alarm;
 mod batch;
+mod causes;
 mod checkpoints;
 mod checksum;
 mod conversion;
@@ -76,6 +79,7 @@ mod vacuum;
 mod values;
 mod watch;
 mod work;
+mod workflows;
 mod writes;
 
 use std::cell::Cell;
@@ -109,6 +113,8 @@ pub(crate) use self::run::{
 };
 use self::sql::{Sql, failure};
 use self::syncs::Syncer;
+pub(crate) use self::workflows::WITHDRAWN;
+pub use self::workflows::note_trial;
 pub use self::writes::describe_writes;
 use crate::files::{create_directory, sync_directory};
 use crate::machine::{Agenda, Effect, LogId, MachineError, Position};
@@ -202,6 +208,7 @@ pub(crate) struct Tables {
     syncer: Syncer,
     /// Whether the program has a migration that the tables lack.
     is_behind: bool,
+    pub(crate) proofs: workflows::Proofs,
     /// The time of the last edit that the node has run itself.
     edited_ms: Option<u64>,
     pub(crate) scrutiny: Scrutiny,
@@ -256,6 +263,7 @@ impl Tables {
             time_ms: 0,
             syncer,
             is_behind: false,
+            proofs: workflows::Proofs::default(),
             edited_ms: None,
             scrutiny: Scrutiny::default(),
             agenda: Agenda::default(),
@@ -284,7 +292,7 @@ impl Tables {
         declaration.admit_flaws(self.scrutiny == Scrutiny::All)?;
         self.is_behind = self.admit_migrations(&declaration)?;
         self.declaration = declaration;
-        Ok(())
+        self.proofs.look(&self.sql).map_err(failure("reading the workflows"))
     }
 
     /// Forgets what another version of the program has done.
@@ -305,7 +313,7 @@ impl Tables {
         self.database.note_schema();
         self.agenda.wake_at_ms = work::next_due(&self.sql)?;
         self.agenda.effects = work::count_effects(&self.sql)?;
-        Ok(())
+        self.proofs.look(&self.sql)
     }
 
     /// Rolls back what is not committed. Call it before anything else than a run uses the writer.
@@ -365,7 +373,8 @@ impl Tables {
     }
 
     pub(crate) fn agenda(&self) -> Agenda {
-        let wake_at_ms = if self.is_behind { Some(0) } else { self.agenda.wake_at_ms };
+        let wake_at_ms =
+            if self.is_behind || self.proofs.is_due { Some(0) } else { self.agenda.wake_at_ms };
         Agenda { wake_at_ms, ..self.agenda.clone() }
     }
 
@@ -388,13 +397,6 @@ impl Tables {
     ) -> Result<Vec<Effect>, MachineError> {
         let effects = self.committed(|sql| work::effects(sql, self.cluster, from, limit));
         effects.map_err(failure("listing the effects"))
-    }
-
-    /// Whether an effect is given up if this attempt fails, which begins at `now_ms`.
-    pub(crate) fn is_last_try(&self, id: &str, attempt: u32, now_ms: u64) -> bool {
-        // After an error, a later attempt decides.
-        let is_last = |at| self.committed(|sql| work::is_last_try(sql, at, attempt, now_ms));
-        Position::of(id).is_some_and(|at| is_last(at).unwrap_or(false))
     }
 
     pub(crate) fn timers(&self, selection: &Selection) -> Result<Listing, MachineError> {

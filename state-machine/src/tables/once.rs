@@ -18,6 +18,7 @@ use super::repeat::{self, Uncommitted, Unrepeated};
 use super::run::{Broken, End, Ran, Rules, Run, too_slow};
 use super::secret::Secret;
 use super::sql::{Sql, failure};
+use super::workflows::Unproven;
 use super::writes::{Journal, drawn_key};
 use super::{Tables, checkpoints, room, work};
 use crate::machine::{CommandResult, Entry, MachineError, Position};
@@ -149,6 +150,9 @@ impl Once<'_> {
         let time_ms = entry.header.time_ms;
         self.last_run = None;
         tables.sql.journal.replace(Some(Journal::new(time_ms, tables.level)));
+        if tables.proofs.is_other_version {
+            self.prove(tables, index)?;
+        }
         if tables.is_behind && !self.done.changes.has_migrated {
             // They run before any command, and no caller could be refused in their place.
             room::limit_growth(&tables.sql.db, None)?;
@@ -164,6 +168,23 @@ impl Once<'_> {
         let run = orders::Run::new(index, result, writes.encode_to_vec().into());
         self.done.writes.push((index, run.writes.clone()));
         Ok(run)
+    }
+
+    /// A version whose workflows do not fit is like one whose migrations fail: the cluster goes back.
+    fn prove(&mut self, tables: &Tables, index: u64) -> Result<(), Stop> {
+        let reason = match tables.prove_at_switch(self.terms.rules) {
+            Ok(None) => return Ok(()),
+            Ok(Some(unfit)) => unfit,
+            Err(Unproven::Tables(error)) => return Err(error.into()),
+            Err(broken @ Unproven::Program(..)) => {
+                let reason = self.broken.insert(broken.to_string());
+                if self.terms.given_up.iter().all(|it| it.entry != index) {
+                    return Err(setback(index, Some("the proof"), Cause::Machine, reason));
+                }
+                reason.clone()
+            }
+        };
+        Err(setback(index, None, Cause::Migrations, &reason))
     }
 
     /// `OR ROLLBACK` and an interrupted write end the whole transaction. The runs before keep their

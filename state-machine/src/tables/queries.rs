@@ -111,6 +111,8 @@ impl Reader {
                 work: None,
                 outcome: None,
                 level: None,
+                workflow: None,
+                cause: None,
             };
             Answers::new(sql, &run, cluster, QUERY_LIMIT).run(rules, 0)
         });

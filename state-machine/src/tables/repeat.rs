@@ -18,7 +18,7 @@ use super::guard::Mode;
 use super::secret::Secret;
 use super::sql::{Failure, Sql, checksum_of, failure};
 use super::writes::{Counters, Statement, Writes, drawn_key};
-use super::{Tables, edits, import, migrations, store_position, work};
+use super::{Tables, edits, import, migrations, store_position, work, workflows};
 use crate::machine::{LogId, MachineError};
 
 const DOING: &str = "writing the tables";
@@ -50,6 +50,8 @@ pub(super) struct Changes {
     pub(super) has_migrated: bool,
     has_planned: bool,
     has_edited: bool,
+    /// By how many the waiting effects have grown. To count them would take longer with each one.
+    effects: i64,
 }
 
 impl Changes {
@@ -57,6 +59,7 @@ impl Changes {
         self.time_ms = Some(writes.time_ms);
         self.has_migrated |= !writes.migrations.is_empty();
         self.has_planned |= writes.statements.iter().any(|it| it.is_own);
+        self.effects += writes.statements.iter().map(work::effects_added_by).sum::<i64>();
         self.has_edited |= writes.statements.iter().any(|it| it.edit.is_some());
     }
 }
@@ -103,8 +106,11 @@ pub(crate) fn repeat(
     let patience = LIMITS_OF_ENTRY * tables.limit;
     // The last step of an import can take as long as a migration.
     let imports = tables.edited_ms.is_some_and(|at| tables.time_ms.abs_diff(at) < import::IDLE_MS);
-    let patience =
-        if tables.is_behind || imports { patience + migrations::LIMIT } else { patience };
+    let patience = if tables.is_behind || tables.proofs.is_due || imports {
+        patience + migrations::LIMIT
+    } else {
+        patience
+    };
     let agenda = tables.agenda();
     Ok(Repeated {
         differs_at,
@@ -146,7 +152,15 @@ fn commit(tables: &mut Tables, repetition: &Repetition) -> Result<(), Unrepeated
     let time_ms = changes.time_ms.unwrap_or(tables.time_ms);
     store_position(sql, last, time_ms)?;
     if changes.has_planned {
-        (agenda.wake_at_ms, agenda.effects) = (work::next_due(sql)?, work::count_effects(sql)?);
+        agenda.wake_at_ms = work::next_due(sql)?;
+        agenda.effects = if repetition.writes.iter().any(|it| it.may_differ) {
+            work::count_effects(sql)?
+        } else {
+            agenda.effects.saturating_add_signed(changes.effects)
+        };
+    }
+    if tables.proofs.is_other_version {
+        tables.proofs.look(sql)?;
     }
     sql.order("COMMIT")?;
     (tables.applied, tables.time_ms, tables.agenda) = (last, time_ms, agenda);
@@ -190,6 +204,9 @@ pub(super) fn execute(
             Err(MachineError::Program(why)) => return Err(differs(format!("fail here: {why}"))),
             outcome => outcome?,
         }
+    }
+    if writes.adds_workflows {
+        workflows::add_tables(sql)?;
     }
     for (number, statement) in (1..).zip(&writes.statements) {
         prepare(statement.key.as_deref(), statement.caller.as_ref());

@@ -14,10 +14,12 @@ use serde_json::json;
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
+use super::causes::{self, Planned};
 use super::guard::Mode;
 use super::sql::{CONSTRAINT, Failure, INVALID_VALUE, LAST_ROWID, Sql, rejected};
 use super::values;
 use super::work::{self, MAX_ARGS_BYTES, NewEffect};
+use super::workflows::{self, Agent};
 use super::writes::{Counters, Journal, MAX_RUN_BYTES};
 use crate::machine::Position;
 
@@ -26,7 +28,7 @@ pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
 /// After the time of a run, a program has this long to end it.
 const GRACE: Duration = Duration::from_secs(1);
 /// Larger numbers are not exact in all readers of JSON.
-const MAX_TIME_MS: u64 = 1 << 53;
+pub(super) const MAX_TIME_MS: u64 = 1 << 53;
 
 /// The rules of a program.
 pub(crate) trait Rules {
@@ -68,6 +70,12 @@ pub(crate) struct Run<'a> {
     /// Of the entry, from level 8 on. A library is no part of a version, so its corrections wait for a level.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) level: Option<Level>,
+    /// The journal of the workflow that is replayed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) workflow: Option<&'a workflows::Workflow>,
+    /// Of the work that it plans. A command has none: that of its entry applies.
+    #[serde(skip)]
+    pub(super) cause: Option<&'a str>,
 }
 
 impl Run<'_> {
@@ -84,6 +92,10 @@ pub(super) enum Kind {
     Query,
     Timer,
     Outcome,
+    /// The replay of a workflow's function.
+    Workflow,
+    /// A command that a workflow calls.
+    Step,
 }
 
 /// How a run has ended. Only a value keeps its changes.
@@ -110,8 +122,10 @@ pub(crate) struct Said {
     pub(crate) error: Option<String>,
 }
 
-fn even_null<'de, D: Deserializer<'de>>(json: D) -> Result<Option<Box<RawValue>>, D::Error> {
-    Box::deserialize(json).map(Some)
+pub(super) fn even_null<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    json: D,
+) -> Result<Option<T>, D::Error> {
+    T::deserialize(json).map(Some)
 }
 
 impl Said {
@@ -168,7 +182,14 @@ struct Ask<'a> {
     tries: Option<u32>,
     give_up_after_ms: Option<u64>,
     then: Option<String>,
+    #[serde(borrow, default, deserialize_with = "even_null")]
     args: Option<&'a RawValue>,
+    start: Option<String>,
+    id: Option<String>,
+    send: Option<String>,
+    to: Option<String>,
+    cancel_workflow: Option<String>,
+    workflow: Option<String>,
 }
 
 /// Answers the requests of one run.
@@ -179,6 +200,9 @@ pub(super) struct Answers<'a> {
     limit: Duration,
     /// Of the next timer or effect in this entry.
     pub(super) number: u64,
+    /// The workflows that can now go on.
+    pub(super) woken: Vec<String>,
+    planned: Planned,
     pub(super) writes: Xxh3,
     /// Whether it has added or removed a timer or an effect.
     pub(super) has_planned: bool,
@@ -212,6 +236,8 @@ impl<'a> Answers<'a> {
             cluster,
             limit,
             number: 0,
+            woken: Vec::new(),
+            planned: Planned::default(),
             writes: Xxh3::new(),
             has_planned: false,
             is_overloaded: false,
@@ -236,6 +262,11 @@ impl<'a> Answers<'a> {
         };
         Ok(match (self.ended.take().transpose()?, end) {
             (_, Err(broken)) => Ran::Broken(broken),
+            (None, Ok(End::Value(value)))
+                if self.run.kind == Kind::Step && value.len() > MAX_ARGS_BYTES =>
+            {
+                Ran::Ended(End::Failed(workflows::LONG_RESULT.to_owned()))
+            }
             (None, Ok(End::Value(value))) if value.len() > MAX_RESULT_BYTES => {
                 let most = MAX_RESULT_BYTES >> 20;
                 Ran::Ended(End::Failed(format!("its result has more than {most} MiB")))
@@ -287,15 +318,27 @@ impl<'a> Answers<'a> {
 
     fn answer(&mut self, ask: &Ask<'_>) -> Result<Vec<u8>, Failure> {
         let is_query = self.run.kind == Kind::Query;
+        if self.run.kind == Kind::Workflow {
+            return Err(rejected(workflows::ASKS_NOTHING));
+        }
         if let Some(text) = &ask.sql {
             let mode = if is_query { Mode::Query } else { Mode::Command };
             return self.sql.statement(mode, text, &ask.values, &mut self.writes);
         }
+        if let Some(id) = &ask.workflow {
+            let found = workflows::describe(self.sql, id).map_err(Failure::Machine)?;
+            return Ok(format!(r#""value":{}"#, found.as_deref().unwrap_or("null")).into());
+        }
+        let is_for_workflow =
+            ask.start.is_some() || ask.send.is_some() || ask.cancel_workflow.is_some();
         if is_query {
-            return Err(rejected("a query cannot have timers or effects; use a command"));
+            let what = if is_for_workflow { "change workflows" } else { "have timers or effects" };
+            return Err(rejected(format!("a query cannot {what}; use a command")));
         }
         self.has_planned = true;
-        let id = if let Some(id) = &ask.cancel {
+        let id = if is_for_workflow {
+            self.change_workflow(ask)?
+        } else if let Some(id) = &ask.cancel {
             self.note(["cancel", id], []);
             let was_there = Position::of(id).map(|at| work::cancel(self.sql, at)).transpose();
             json!(was_there.map_err(Failure::Machine)?.unwrap_or(false))
@@ -305,19 +348,54 @@ impl<'a> Answers<'a> {
         Ok(format!(r#""value":{id}"#).into())
     }
 
+    /// Returns the cause of the next timer, effect or workflow. `None` below level 12.
+    fn next_cause(&mut self, name: &str, args: &RawValue) -> Result<Option<String>, Failure> {
+        let Run { index, time_ms, cause, .. } = *self.run;
+        let cause = match cause {
+            _ if !self.sql.has_workflows() => return Ok(None),
+            Some(cause) => cause,
+            None => &causes::first(self.sql, &format!("entry {index} {time_ms}"))
+                .map_err(Failure::Machine)?,
+        };
+        Ok(Some(self.planned.next(cause, name, args.get())))
+    }
+
+    fn change_workflow(&mut self, ask: &Ask<'_>) -> Result<serde_json::Value, Failure> {
+        if !self.sql.has_workflows() {
+            return Err(rejected(workflows::NEEDS_LEVEL));
+        }
+        let start = ask.start.as_ref().map(|name| {
+            let args = arguments(name, ask.args)?;
+            Ok((name, self.next_cause(name, &args)?.unwrap_or_default(), args))
+        });
+        let (start, &Run { index, time_ms, .. }) = (start.transpose()?, self.run);
+        let mut agent = Agent {
+            sql: self.sql,
+            index,
+            time_ms,
+            number: &mut self.number,
+            woken: &mut self.woken,
+        };
+        if let Some((name, cause, args)) = start {
+            let id = ask.id.as_ref().unwrap_or(&cause);
+            agent.start_asked(id, name, &args, &cause).map(|()| json!(id))
+        } else if let Some(name) = &ask.send {
+            let to = ask.to.as_deref().unwrap_or_default();
+            agent.send(to, name, ask.args.unwrap_or(RawValue::NULL)).map(|()| json!(null))
+        } else {
+            let id = ask.cancel_workflow.as_deref().unwrap_or_default();
+            agent.cancel(id).map(|is_news| json!(is_news)).map_err(Failure::Machine)
+        }
+    }
+
     /// Adds a timer or an effect. Returns its id.
     fn plan(&mut self, ask: &Ask<'_>) -> Result<String, Failure> {
         let Some(name) = ask.timer.as_ref().xor(ask.effect.as_ref()) else {
             return Err(rejected("a request needs one of sql, timer, cancel and effect"));
         };
-        if !ask.then.iter().chain([name]).all(|name| tables::is_name(name)) {
-            return Err(rejected("a name has 1 to 100 letters, digits and _"));
-        }
-        let args = tables::arguments(ask.args.map_or("{}", RawValue::get));
-        let Some(args) = args.ok().filter(|it| it.get().len() <= MAX_ARGS_BYTES) else {
-            let detail = format!("the arguments of {name} must be an object of at most 64 KiB");
-            return Err(Failure::Rejected { kind: INVALID_VALUE, code: 0, detail });
-        };
+        ask.then.iter().try_for_each(|name| check_name(name))?;
+        let args = arguments(name, ask.args)?;
+        let cause = self.next_cause(name, &args)?;
         let (at, time_ms) = (Position(self.run.index, self.number), self.run.time_ms);
         let later = |ms: u64| time_ms.saturating_add(ms).min(MAX_TIME_MS);
         let (give_up_ms, tries) = (ask.give_up_after_ms.map(later), ask.tries);
@@ -330,7 +408,8 @@ impl<'a> Answers<'a> {
         self.number += 1;
         if ask.timer.is_some() {
             let at_ms = later(ask.after_ms.unwrap_or(0));
-            work::add_timer(self.sql, at, name, &args, at_ms).map_err(Failure::Machine)?;
+            work::add_timer(self.sql, at, name, &args, at_ms, cause.as_deref())
+                .map_err(Failure::Machine)?;
             return Ok(work::timer_id(at));
         }
         if self.run.kind == Kind::Command
@@ -344,9 +423,18 @@ impl<'a> Answers<'a> {
                 Some(Ok(Ran::Ended(End::Refused(Refusal::new("TooManyEffects", &detail)))));
             return Err(rejected(detail));
         }
-        let effect = NewEffect { name, args: &args, time_ms, tries, give_up_ms, then };
+        let effect = NewEffect {
+            name,
+            args: &args,
+            time_ms,
+            tries,
+            give_up_ms,
+            then,
+            id: cause.as_deref(),
+            step: None,
+        };
         work::add_effect(self.sql, at, &effect).map_err(Failure::Machine)?;
-        Ok(work::effect_id(self.cluster, at))
+        Ok(cause.unwrap_or_else(|| work::effect_id(self.cluster, at, None)))
     }
 
     fn note<const T: usize, const N: usize>(
@@ -362,6 +450,23 @@ impl<'a> Answers<'a> {
             .chain(numbers)
             .for_each(|it| values::add(&mut self.writes, it));
     }
+}
+
+pub(super) fn check_name(name: &str) -> Result<(), Failure> {
+    tables::is_name(name)
+        .then_some(())
+        .ok_or_else(|| rejected("a name has 1 to 100 letters, digits and _"))
+}
+
+/// Checks the name of a function and its arguments, and returns these as they are stored.
+pub(super) fn arguments(name: &str, args: Option<&RawValue>) -> Result<Box<RawValue>, Failure> {
+    check_name(name)?;
+    let args =
+        tables::arguments(args.map(RawValue::get).filter(|it| *it != "null").unwrap_or("{}"));
+    args.ok().filter(|it| it.get().len() <= MAX_ARGS_BYTES).ok_or_else(|| {
+        let detail = format!("the arguments of {name} must be an object of at most 64 KiB");
+        Failure::Rejected { kind: INVALID_VALUE, code: 0, detail }
+    })
 }
 
 /// Returns the first state of the random numbers of a run.

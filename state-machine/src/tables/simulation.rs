@@ -16,8 +16,9 @@ use serde_json::{Value, json};
 
 use super::run::{Said, error_reply, request};
 use super::sql::Failure;
+use super::workflows;
 use super::{Broken, Declaration, End, Fault, Reader, Reply, Rules, Run, Tables};
-use crate::machine::{CommandResult, Entry, Event, MachineError, Position};
+use crate::machine::{CommandResult, Effect, Entry, Event, MachineError, Position};
 
 /// A debugger may hold the test.
 const LIMIT: Duration = Duration::from_hours(1);
@@ -35,6 +36,8 @@ enum Order {
     /// A command, and its caller.
     Signed(String, String),
     Query(String),
+    /// Describes the workflow with this id.
+    Workflow(String),
     /// Lets this many milliseconds pass.
     Advance(u64),
     /// Ends an effect.
@@ -113,8 +116,23 @@ impl Simulation<'_> {
             Order::Start(tables, time_ms) => {
                 let declaration = Declaration::read(None, &tables).map_err(failed)?;
                 self.time_ms = self.time_ms.max(time_ms).max(1);
+                if let Some(unfit) =
+                    self.tables.first_unfit(self.rules, &declaration, 0).map_err(failed)?
+                {
+                    return Err(failed(unfit));
+                }
                 self.tables.serve(Arc::new(declaration))?;
-                self.apply(Entry::with_event(&Event::default(), 0))
+                self.apply(Entry::with_event(&Event::default(), 0))?;
+                // As in a cluster, the workflows that have failed go on with the new version.
+                let select = "SELECT entry || '-' || number FROM outrigger_work WHERE workflow IS NOT NULL AND at_ms IS NULL ORDER BY entry, number";
+                for id in self.tables.sql.texts(select).map_err(failed)? {
+                    self.apply(Entry::with_event(&Event::retry(&id), 0))?;
+                }
+                Ok(CommandResult::Skipped)
+            }
+            Order::Workflow(id) => {
+                let found = workflows::describe(&self.tables.sql, &id).map_err(failed)?;
+                Ok(found.map_or(CommandResult::Skipped, |it| CommandResult::Done(it.into())))
             }
             Order::Submit(command) => self.apply(Entry::with_command(command)),
             Order::Signed(command, caller) => {
@@ -132,7 +150,14 @@ impl Simulation<'_> {
                     .map_err(failed)
             }
             Order::Advance(ms) => self.advance(self.time_ms.saturating_add(ms)),
-            Order::Finish(event) => self.apply(Entry::with_event(&event, 0)),
+            Order::Finish(mut event) => {
+                let effects = self.tables.effects(Position::default(), usize::MAX)?;
+                let found = effects
+                    .into_iter()
+                    .find(|it| Some(id_for_receiver(it)) == event.effect.as_deref());
+                event.effect = found.map(|it| it.id).or(event.effect);
+                self.apply(Entry::with_event(&event, 0))
+            }
         }
     }
 
@@ -164,6 +189,22 @@ impl Simulation<'_> {
         }
     }
 
+    /// Wakes the workflows for which their entry had no time. A test must not depend on that limit.
+    fn catch_up(&mut self) -> Result<(), MachineError> {
+        let select = "SELECT 'yes' FROM outrigger_work WHERE at_ms IS NOT NULL AND workflow IS NOT NULL AND step IS NULL LIMIT 1";
+        for _ in 0..MAX_WAKES {
+            let sql = &self.tables.sql;
+            let is_due = self.tables.agenda().wake_at_ms.is_some_and(|at_ms| at_ms <= self.time_ms);
+            if !(is_due && sql.has_workflows() && sql.db.is_autocommit())
+                || sql.texts(select).map_err(failed)?.is_empty()
+            {
+                return Ok(());
+            }
+            self.apply(Entry::with_event(&Event::default(), 0))?;
+        }
+        Err(failed("a workflow begins again and again without waiting for anything"))
+    }
+
     /// Does what a leader does for schedules.
     fn plan(&mut self) -> Result<(), MachineError> {
         let mut event = Event::default();
@@ -173,6 +214,7 @@ impl Simulation<'_> {
 
     fn report(&mut self, order: &str) -> Result<Value, MachineError> {
         let result = self.obey(serde_json::from_str(order).map_err(failed)?)?;
+        self.catch_up()?;
         let (kind, bytes) = match &result {
             CommandResult::Done(bytes) => ("value", &bytes[..]),
             CommandResult::Refused(bytes) => ("refused", &bytes[..]),
@@ -181,12 +223,17 @@ impl Simulation<'_> {
         let effects = self.tables.effects(Position::default(), usize::MAX)?;
         // As text, so that no number changes.
         let text = |it: &RawValue| it.get().to_owned();
-        let effects: Vec<_> = effects.iter().map(|it| json!({"id": it.id, "name": it.name, "time_ms": it.time_ms, "args": text(&it.data)})).collect();
+        let effects: Vec<_> = effects.iter().map(|it| json!({"id": id_for_receiver(it), "name": it.name, "time_ms": it.time_ms, "args": text(&it.data)})).collect();
         let failed = self.tables.timers(&Selection::first(0, MAX_LISTED))?.failed;
         Ok(
             json!({kind: String::from_utf8_lossy(bytes), "effects": effects, "failed": failed, "time_ms": self.time_ms}),
         )
     }
+}
+
+/// These tables have level 12 from their first entry on.
+fn id_for_receiver(effect: &Effect) -> &str {
+    effect.id.rsplit('-').next().unwrap_or_default()
 }
 
 fn failed(reason: impl std::fmt::Display) -> MachineError {

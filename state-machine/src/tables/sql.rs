@@ -84,6 +84,7 @@ pub(super) struct Sql {
 
 /// What the schema has that needs the node's care.
 #[derive(Clone, Copy, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 struct Schema {
     /// It may have a deferred foreign key.
     defers: bool,
@@ -91,6 +92,8 @@ struct Schema {
     counts: bool,
     /// A trigger, a view or a default calls a function of [`counters`].
     asks_counters: bool,
+    /// The node's own tables are those of level 12.
+    has_workflows: bool,
 }
 
 /// Why a statement of a program has no rows.
@@ -278,7 +281,7 @@ impl Sql {
         self.note_change(text, values, changes).map(|()| changes)
     }
 
-    /// Like [`Self::change`], for a statement that deletes at most one row, and returns it.
+    /// Like [`Self::change`], for a statement that changes at most one row, and returns it.
     pub(super) fn take_row<T>(
         &self,
         text: &'static str,
@@ -558,6 +561,16 @@ impl Sql {
         Ok(())
     }
 
+    /// Whether the node's own tables are those of level 12. Only the connection that writes knows that.
+    pub(super) fn has_workflows(&self) -> bool {
+        self.schema.get().has_workflows
+    }
+
+    /// The same for any connection.
+    pub(super) fn finds_workflows(&self) -> rusqlite::Result<bool> {
+        self.db.table_exists(Some("main"), "outrigger_workflows")
+    }
+
     /// Call it when the schema has changed, and again if that is undone.
     pub(super) fn note_schema(&self) -> rusqlite::Result<()> {
         let may_ask = self.texts("SELECT sql FROM sqlite_schema WHERE sql LIKE '%changes%' OR sql LIKE '%last_insert_rowid%'")?;
@@ -569,6 +582,7 @@ impl Sql {
                 .own("SELECT 1 FROM sqlite_schema WHERE sql LIKE '%deferred%'")?
                 .exists([])?,
             asks_counters: may_ask.iter().any(|it| tokens::calls(it, &guard::COUNTERS)),
+            has_workflows: self.finds_workflows()?,
         });
         self.note_searches()?;
         self.guard_dates()?;

@@ -9,6 +9,7 @@ mod ordinary;
 mod running_once;
 mod statements;
 mod wal;
+mod workflows;
 
 use std::io::Read;
 use std::time::Instant;
@@ -35,6 +36,9 @@ impl Rules for Script {
     fn run(&self, run: &Run<'_>, _: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
         let (args, mut last) =
             (serde_json::from_str::<Value>(run.args.get()).unwrap(), Value::Null);
+        if run.workflow.is_some() {
+            return Ok(workflows::replay(run, false));
+        }
         let Some(asks) = args["asks"].as_array() else {
             return Ok(End::Raised("no asks".to_owned()));
         };
@@ -394,12 +398,14 @@ fn each_timer_stands_alone_and_one_that_fails_is_kept() {
 }
 
 #[test]
-fn effect_ends_once_and_has_a_limit_of_its_own() {
+fn effect_ends_once_and_below_level_12_has_a_limit_of_its_own() {
     let mut node = Node::new();
+    node.tables.level = 11;
     let charge = json!({"effect": "charge", "tries": 3, "give_up_after_ms": 9, "then": "run", "args": {"asks": ["outcome"]}});
     assert_eq!(node.run(json!([charge])), r#""1-0-00000007""#);
-    let tries = [(2, 8), (3, 0), (1, 9)]
-        .map(|(attempt, ms)| node.tables.is_last_try("1-0", attempt, NOON_MS + ms));
+    let tries = [(2, 8), (3, 0), (1, 9)].map(|(attempt, ms)| {
+        node.tables.terms_of_effect(Position(1, 0), attempt, NOON_MS + ms).unwrap().is_last_try
+    });
     assert_eq!(tries, [false, true, true]);
     for result in ["first", "second"] {
         node.event(&Event::outcome("1-0-00000007", Ok(result.to_owned()))).unwrap();

@@ -1,14 +1,17 @@
 //! Timers, effects and [failed work](protocol::machine::timers) as rows.
 
+use protocol::internal::queues::MAX_AT_ONCE;
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
 use protocol::machine::inspection::WorkKind;
 use protocol::machine::timers::{Listing, Selection, Timer, Work};
+use rusqlite::types::FromSql;
 use rusqlite::{OptionalExtension, Result, Row, params};
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use super::Tables;
 use super::sql::{Sql, failure};
+use super::writes::Statement;
+use super::{Tables, causes, workflows};
 use crate::machine::{Effect, Event, MachineError, Position};
 
 pub(super) const MAX_ARGS_BYTES: usize = 64 << 10;
@@ -26,6 +29,21 @@ pub(super) struct Task {
     attempts: u32,
     /// Of its schedule.
     pub(super) rule: Option<String>,
+    at_ms: Option<i64>,
+    /// From level 12 on. That of an outcome is the id of its effect.
+    pub(super) cause: Option<String>,
+    /// The workflow that it wakes in place of a function, and the step whose time is then over.
+    pub(super) workflow: Option<(String, Option<u32>)>,
+}
+
+/// What an attempt at an effect must know beyond the effect.
+pub(crate) struct EffectTerms {
+    /// For its receiver, if that is not the id for operators.
+    pub(crate) id: Option<String>,
+    /// Whether it is given up if this try fails.
+    pub(crate) is_last_try: bool,
+    /// Whether its workflow no longer wants it.
+    pub(crate) is_withdrawn: bool,
 }
 
 pub(super) struct NewEffect<'a> {
@@ -35,37 +53,106 @@ pub(super) struct NewEffect<'a> {
     pub(super) tries: Option<u32>,
     pub(super) give_up_ms: Option<u64>,
     pub(super) then: Option<&'a str>,
+    /// From level 12 on.
+    pub(super) id: Option<&'a str>,
+    /// The workflow and the step that wait for it.
+    pub(super) step: Option<(&'a str, u32)>,
 }
 
 pub(super) fn timer_id(Position(entry, number): Position) -> String {
     format!("{entry}-{number}")
 }
 
-/// With the start of the cluster's id, so that receivers can tell clusters apart.
-pub(super) fn effect_id(cluster: u128, at: Position) -> String {
-    format!("{}-{:08x}", timer_id(at), cluster >> 96)
+/// Returns the id for `raft` and operators. It ends with the id for the receiver. An effect from before level 12 has
+/// only this one, with the start of the cluster's id, so that receivers can tell clusters apart.
+pub(super) fn effect_id(cluster: u128, at: Position, id: Option<&str>) -> String {
+    id.map_or_else(
+        || format!("{}-{:08x}", timer_id(at), cluster >> 96),
+        |id| format!("{}-{id}", timer_id(at)),
+    )
+}
+
+/// Reads a column that the tables have only from level 12 on.
+fn newer<T: FromSql>(row: &Row<'_>, column: usize) -> Result<Option<T>> {
+    if column < row.as_ref().column_count() { row.get(column) } else { Ok(None) }
+}
+
+/// Reads a workflow and a step.
+fn step_at(row: &Row<'_>, column: usize) -> Result<Option<(String, Option<u32>)>> {
+    let step = newer(row, column + 1)?;
+    Ok(newer(row, column)?.map(|workflow| (workflow, step)))
 }
 
 impl Task {
-    /// Reads `entry, number, name, args, effect, outcome, attempts, rule`.
+    /// Returns the wake-up of a workflow.
+    pub(super) fn of_workflow(at: Position, name: &str, id: &str) -> Self {
+        let args = RawValue::from_string("{}".to_owned()).expect("it is JSON");
+        let (name, workflow) = (name.to_owned(), Some((id.to_owned(), None)));
+        Self {
+            at,
+            name,
+            args,
+            after: None,
+            attempts: 0,
+            rule: None,
+            at_ms: None,
+            cause: None,
+            workflow,
+        }
+    }
+
+    /// Reads a whole row of `outrigger_work`.
     fn of(row: &Row<'_>) -> Result<Self> {
-        let effect: Option<String> = row.get(4)?;
-        let after = effect.map(|effect| json_at(row, 5).map(|it| (effect, it))).transpose()?;
+        let effect: Option<String> = row.get(5)?;
+        let after = effect.map(|effect| json_at(row, 6).map(|it| (effect, it))).transpose()?;
         Ok(Self {
             at: position_of(row)?,
             name: row.get(2)?,
             args: json_at(row, 3)?,
             after,
-            attempts: row.get(6)?,
+            attempts: row.get(10)?,
             rule: row.get(7)?,
+            at_ms: row.get(4)?,
+            cause: newer(row, 12)?,
+            workflow: step_at(row, 13)?,
         })
     }
 
     pub(super) fn id(&self, cluster: u128) -> String {
-        if self.after.is_some() { effect_id(cluster, self.at) } else { timer_id(self.at) }
+        if self.after.is_some() {
+            effect_id(cluster, self.at, self.cause.as_deref())
+        } else {
+            timer_id(self.at)
+        }
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.attempts > 0
+    }
+
+    /// Returns the cause of the work that its run at this time plans.
+    pub(super) fn find_cause(&mut self, sql: &Sql, time_ms: u64) -> Result<Option<String>> {
+        if self.cause.is_some() || !sql.has_workflows() {
+            return Ok(self.cause.clone());
+        }
+        // A schedule that an operator has fired early runs again at its time.
+        let Some(at_ms) =
+            self.at_ms.filter(|it| self.rule.is_some() && *it <= time_ms.cast_signed())
+        else {
+            return causes::first(sql, &format!("work {}", timer_id(self.at))).map(Some);
+        };
+        self.cause = Some(causes::first(sql, &format!("schedule {} {at_ms}", self.name))?);
+        Ok(self.cause.clone())
     }
 
     fn command(&self) -> String {
+        match &self.workflow {
+            Some((id, Some(step))) => {
+                return format!("{}: the workflow {id}, step {step}", self.name);
+            }
+            Some((id, None)) => return format!("{}: the workflow {id}", self.name),
+            None => {}
+        }
         if let Some(rule) = &self.rule {
             return format!("{}, at {rule}", self.name);
         }
@@ -106,15 +193,24 @@ impl Task {
         ];
         let insert = "INSERT INTO outrigger_work (entry, number, name, args, effect, outcome, failed_entry, failed_ms, \
                       attempts) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
-        sql.change(insert, values).map(drop)
+        sql.change(insert, values)?;
+        if sql.has_workflows() {
+            let update =
+                "UPDATE outrigger_work SET cause = ?, workflow = ? WHERE entry = ? AND number = ?";
+            sql.change(
+                update,
+                params![self.cause, self.workflow.as_ref().map(|it| &it.0), entry, number],
+            )?;
+        }
+        Ok(())
     }
 }
 
-fn key(Position(entry, number): Position) -> [i64; 2] {
+pub(super) fn key(Position(entry, number): Position) -> [i64; 2] {
     [entry, number].map(|it| it.try_into().unwrap_or(i64::MAX))
 }
 
-fn number_at(row: &Row<'_>, column: usize) -> Result<u64> {
+pub(super) fn number_at(row: &Row<'_>, column: usize) -> Result<u64> {
     row.get(column).map(i64::cast_unsigned)
 }
 
@@ -122,7 +218,7 @@ fn position_of(row: &Row<'_>) -> Result<Position> {
     Ok(Position(number_at(row, 0)?, number_at(row, 1)?))
 }
 
-fn json_at(row: &Row<'_>, column: usize) -> Result<Box<RawValue>> {
+pub(super) fn json_at(row: &Row<'_>, column: usize) -> Result<Box<RawValue>> {
     // Only damage can have changed it.
     let damaged = rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_CORRUPT);
     RawValue::from_string(row.get(column)?)
@@ -135,8 +231,15 @@ pub(super) fn add_timer(
     name: &str,
     args: &RawValue,
     at_ms: u64,
+    cause: Option<&str>,
 ) -> Result<()> {
     let [entry, number] = key(at);
+    if let Some(cause) = cause {
+        let insert = "INSERT INTO outrigger_work (entry, number, name, args, at_ms, cause) VALUES (?, ?, ?, ?, ?, ?)";
+        return sql
+            .change(insert, params![entry, number, name, args.get(), at_ms.cast_signed(), cause])
+            .map(drop);
+    }
     let insert =
         "INSERT INTO outrigger_work (entry, number, name, args, at_ms) VALUES (?, ?, ?, ?, ?)";
     sql.change(insert, params![entry, number, name, args.get(), at_ms.cast_signed()]).map(drop)
@@ -144,14 +247,19 @@ pub(super) fn add_timer(
 
 /// Removes a timer, also one that has failed. Returns whether there was one.
 pub(super) fn cancel(sql: &Sql, at: Position) -> Result<bool> {
-    let delete = "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND effect IS NULL AND rule IS NULL";
+    let delete = if sql.has_workflows() {
+        "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND coalesce(effect, rule, workflow) IS NULL"
+    } else {
+        "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND effect IS NULL AND rule IS NULL"
+    };
     let [entry, number] = key(at);
     Ok(sql.change(delete, params![entry, number])? > 0)
 }
 
 pub(super) fn next_due(sql: &Sql) -> Result<Option<u64>> {
     let first = "SELECT at_ms FROM outrigger_work WHERE at_ms IS NOT NULL ORDER BY at_ms LIMIT 1";
-    sql.own(first)?.query_one([], |row| number_at(row, 0)).optional()
+    let timer = sql.own(first)?.query_one([], |row| number_at(row, 0)).optional()?;
+    Ok(timer.into_iter().chain(workflows::next_deletion(sql)?).min())
 }
 
 /// Removes the next timer that is due at this entry. Those that the entry has set are last, and wait.
@@ -164,8 +272,7 @@ pub(super) fn take_due(sql: &Sql, index: u64, time_ms: u64) -> Result<Option<Tas
 /// Removes a waiting timer, or failed work.
 pub(super) fn take(sql: &Sql, at: Position, has_failed: bool) -> Result<Option<Task>> {
     let [entry, number] = key(at);
-    let delete = "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND (at_ms IS NULL) = ? \
-                  RETURNING entry, number, name, args, effect, outcome, attempts, rule";
+    let delete = "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND (at_ms IS NULL) = ? RETURNING *";
     sql.take_row(delete, params![entry, number, has_failed], Task::of)
 }
 
@@ -186,6 +293,10 @@ pub(super) fn set_back(sql: &Sql, back_ms: u64) -> Result<()> {
     ] {
         sql.change(update, params![back_ms.cast_signed()])?;
     }
+    if sql.has_workflows() {
+        let update = "UPDATE outrigger_workflows SET delete_ms = max(delete_ms - ?, 1) WHERE delete_ms IS NOT NULL";
+        sql.change(update, params![back_ms.cast_signed()])?;
+    }
     Ok(())
 }
 
@@ -196,12 +307,12 @@ pub(super) fn list(sql: &Sql, cluster: u128, selection: &Selection) -> Result<Li
     if selection.waiting > 0 {
         listing.waiting_count =
             count("SELECT count(*) FROM outrigger_work WHERE at_ms IS NOT NULL")?;
-        let waiting = "SELECT entry, number, name, args, effect, outcome, attempts, rule, at_ms FROM outrigger_work \
+        let waiting = "SELECT * FROM outrigger_work \
                        WHERE at_ms IS NOT NULL ORDER BY at_ms, entry, number LIMIT ? OFFSET ?";
         let timer = |row: &Row<'_>| {
             let (task, mut timer) = (Task::of(row)?, Timer::default());
             (timer.id, timer.command, timer.at_ms) =
-                (task.id(cluster), task.command(), number_at(row, 8)?);
+                (task.id(cluster), task.command(), number_at(row, 4)?);
             Ok(timer)
         };
         listing.waiting = sql
@@ -211,12 +322,11 @@ pub(super) fn list(sql: &Sql, cluster: u128, selection: &Selection) -> Result<Li
     }
     listing.failed_count =
         count("SELECT count(*) FROM outrigger_work WHERE failed_entry IS NOT NULL")?;
-    let failed = "SELECT entry, number, name, args, effect, outcome, attempts, rule, failed_entry, failed_ms, error \
-                  FROM outrigger_work WHERE failed_entry IS NOT NULL AND (?1 IS NULL OR (entry, number) = (?1, ?2)) \
+    let failed = "SELECT * FROM outrigger_work WHERE failed_entry IS NOT NULL AND (?1 IS NULL OR (entry, number) = (?1, ?2)) \
                   ORDER BY failed_entry, entry, number LIMIT ?3";
     let only = selection.only.as_deref().map(|id| Position::of(id).map_or([-1; 2], key));
     let work = |row: &Row<'_>| {
-        Ok(Task::of(row)?.describe(cluster, number_at(row, 8)?, number_at(row, 9)?, row.get(10)?))
+        Ok(Task::of(row)?.describe(cluster, number_at(row, 8)?, number_at(row, 9)?, row.get(11)?))
     };
     let values = params![only.map(|it| it[0]), only.map(|it| it[1]), selection.failed];
     listing.failed = sql.own(failed)?.query_map(values, work)?.collect::<Result<_>>()?;
@@ -225,6 +335,7 @@ pub(super) fn list(sql: &Sql, cluster: u128, selection: &Selection) -> Result<Li
 
 pub(super) fn add_effect(sql: &Sql, at: Position, it: &NewEffect<'_>) -> Result<()> {
     let ([entry, number], give_up_ms) = (key(at), it.give_up_ms.map(u64::cast_signed));
+    let (workflow, step) = it.step.unzip();
     let values = params![
         entry,
         number,
@@ -233,19 +344,41 @@ pub(super) fn add_effect(sql: &Sql, at: Position, it: &NewEffect<'_>) -> Result<
         it.time_ms.cast_signed(),
         it.tries,
         give_up_ms,
-        it.then
+        it.then,
+        it.id,
+        workflow,
+        step
     ];
-    sql.change("INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?)", values).map(drop)
+    if sql.has_workflows() {
+        sql.change(
+            "INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, NULL)",
+            values,
+        )
+        .map(drop)
+    } else {
+        sql.change("INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?)", &values[..8])
+            .map(drop)
+    }
+}
+
+/// Returns by how many a statement in the log has changed the number of waiting effects. All releases have written
+/// those statements with these beginnings, and the log keeps how many rows each has changed.
+pub(super) fn effects_added_by(statement: &Statement) -> i64 {
+    let is = |start| i64::from(statement.is_own && statement.sql.starts_with(start));
+    (is("INSERT INTO outrigger_effects ") - is("DELETE FROM outrigger_effects "))
+        .saturating_mul(statement.outcome.cast_signed())
 }
 
 pub(super) fn count_effects(sql: &Sql) -> Result<u64> {
     sql.own("SELECT count(*) FROM outrigger_effects")?.query_one([], |row| number_at(row, 0))
 }
 
-/// Whether too many effects of this name wait.
+/// Whether too many effects of this name wait. From level 12 on, only the quota limits them.
 pub(super) fn is_full(sql: &Sql, name: &str) -> Result<bool> {
     let count = "SELECT count(*) FROM outrigger_effects WHERE name = ?";
-    Ok(sql.own(count)?.query_one([name], |row| number_at(row, 0))? >= MAX_WAITING_EFFECTS as u64)
+    Ok(!sql.has_workflows()
+        && sql.own(count)?.query_one([name], |row| number_at(row, 0))?
+            >= MAX_WAITING_EFFECTS as u64)
 }
 
 pub(super) fn effects(
@@ -254,19 +387,13 @@ pub(super) fn effects(
     from: Position,
     limit: usize,
 ) -> Result<Vec<Effect>> {
-    let select = "SELECT entry, number, name, args, time_ms FROM outrigger_effects \
-                  WHERE (entry, number) >= (?, ?) ORDER BY entry, number";
+    let select =
+        "SELECT * FROM outrigger_effects WHERE (entry, number) >= (?, ?) ORDER BY entry, number";
     let effect = |row: &Row<'_>| {
-        let id = effect_id(cluster, position_of(row)?);
+        let id = effect_id(cluster, position_of(row)?, newer::<String>(row, 8)?.as_deref());
         Ok(Effect { id, name: row.get(2)?, data: json_at(row, 3)?, time_ms: number_at(row, 4)? })
     };
     sql.own(select)?.query_map(key(from), effect)?.take(limit).collect()
-}
-
-pub(super) fn is_last_try(sql: &Sql, at: Position, attempt: u32, now_ms: u64) -> Result<bool> {
-    let [entry, number] = key(at);
-    let select = "SELECT 1 FROM outrigger_effects WHERE entry = ? AND number = ? AND (tries <= ? OR give_up_ms <= ?)";
-    sql.own(select)?.exists(params![entry, number, attempt, now_ms.cast_signed()])
 }
 
 /// Takes the kind, the name and the arguments of some work.
@@ -279,6 +406,36 @@ impl Tables {
         self.committed(|sql| sql.own(select)?.exists(key(at))).unwrap_or(true)
     }
 
+    /// Returns the terms of the try with this number, which begins at `now_ms`.
+    pub(crate) fn terms_of_effect(
+        &self,
+        at: Position,
+        number: u32,
+        now_ms: u64,
+    ) -> Result<EffectTerms, MachineError> {
+        let select = "SELECT * FROM outrigger_effects WHERE entry = ? AND number = ?";
+        let read = |row: &Row<'_>| {
+            let (tries, give_up_ms): (Option<u32>, Option<i64>) = (row.get(5)?, row.get(6)?);
+            let is_last_try = tries.is_some_and(|it| it <= number)
+                || give_up_ms.is_some_and(|it| it <= now_ms.cast_signed());
+            Ok(EffectTerms {
+                id: newer(row, 8)?,
+                is_last_try,
+                is_withdrawn: newer::<bool>(row, 11)?.is_some(),
+            })
+        };
+        self.committed(|sql| sql.own(select)?.query_one(key(at), read))
+            .map_err(failure("reading an effect"))
+    }
+
+    /// Returns the oldest effects that their workflow no longer wants. After an error, their next attempt finds that out.
+    pub(crate) fn withdrawn_effects(&self) -> Vec<Position> {
+        let select = "SELECT entry, number FROM outrigger_effects WHERE is_withdrawn IS NOT NULL ORDER BY entry, number LIMIT ?";
+        let read =
+            |sql: &Sql| sql.own(select)?.query_map([2 * MAX_AT_ONCE], position_of)?.collect();
+        self.sql.has_workflows().then(|| self.committed(read).ok()).flatten().unwrap_or_default()
+    }
+
     /// Visits all work that waits or has failed. A schedule is no such work: it ends with its version.
     pub(crate) fn visit_work(&self, visit: &mut Visitor<'_>) -> Result<(), MachineError> {
         let unreadable = |error| failure("listing the waiting work")(error);
@@ -288,7 +445,11 @@ impl Tables {
             (WorkKind::Outcome, "SELECT name, args FROM outrigger_work WHERE effect IS NOT NULL"),
             (
                 WorkKind::Timer,
-                "SELECT name, args FROM outrigger_work WHERE effect IS NULL AND rule IS NULL",
+                if self.sql.has_workflows() {
+                    "SELECT name, args FROM outrigger_work WHERE coalesce(effect, rule, workflow) IS NULL"
+                } else {
+                    "SELECT name, args FROM outrigger_work WHERE effect IS NULL AND rule IS NULL"
+                },
             ),
         ] {
             let mut select = self.sql.own(select).map_err(unreadable)?;
@@ -302,18 +463,40 @@ impl Tables {
     }
 }
 
-/// Removes the effect that an event ends. Returns what runs next.
-pub(super) fn end_effect(sql: &Sql, at: Position, event: &Event) -> Result<Option<Task>> {
+/// What follows the end of an effect.
+#[derive(Default)]
+pub(super) struct Followers {
+    pub(super) outcome: Option<Task>,
+    /// The workflow and the step that have waited for it.
+    pub(super) step: Option<(String, Option<u32>)>,
+}
+
+/// Removes the effect that an event ends.
+pub(super) fn end_effect(sql: &Sql, at: Position, event: &Event) -> Result<Followers> {
     let outcome = match &event.error {
         Some(error) => json!({ "error": error }),
         None => json!({ "result": event.result.as_deref().unwrap_or_default() }),
     };
     let outcome = serde_json::value::to_raw_value(&outcome).expect("strings can be encoded");
-    let delete =
-        "DELETE FROM outrigger_effects WHERE entry = ? AND number = ? RETURNING next, args, name";
-    let ([entry, number], read) =
-        (key(at), |row: &Row<'_>| Ok((row.get(0)?, json_at(row, 1)?, row.get(2)?)));
-    let ended = sql.take_row(delete, params![entry, number], read)?;
-    let Some((Some(name), args, effect)) = ended else { return Ok(None) };
-    Ok(Some(Task { at, name, args, after: Some((effect, outcome)), attempts: 0, rule: None }))
+    let read = |row: &Row<'_>| {
+        let (args, after, cause) = (json_at(row, 3)?, Some((row.get(2)?, outcome)), newer(row, 8)?);
+        let task = |name| Task {
+            at,
+            name,
+            args,
+            after,
+            attempts: 0,
+            rule: None,
+            at_ms: None,
+            cause,
+            workflow: None,
+        };
+        Ok(Followers {
+            outcome: row.get::<_, Option<String>>(7)?.map(task),
+            step: step_at(row, 9)?,
+        })
+    };
+    let ([entry, number], delete) =
+        (key(at), "DELETE FROM outrigger_effects WHERE entry = ? AND number = ? RETURNING *");
+    Ok(sql.take_row(delete, params![entry, number], read)?.unwrap_or_default())
 }

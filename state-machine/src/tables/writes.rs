@@ -42,6 +42,9 @@ pub(super) struct Writes {
     /// The program's tables that the statements can change, also through triggers and foreign keys.
     #[prost(string, repeated, tag = 6)]
     pub(super) tables: Vec<String>,
+    /// Whether the node's tables [get their columns of level 12](super::workflows::add_tables), between the migrations and the statements.
+    #[prost(bool, tag = 7)]
+    pub(super) adds_workflows: bool,
 }
 
 /// A program declares it, and the leader's run of it is a write.

@@ -75,6 +75,12 @@ impl Choice {
         self.situation.borrow().offered
     }
 
+    /// Whether this node could offer the previous version, if the needed one cannot take over the tables.
+    pub(crate) fn can_go_back(&self) -> bool {
+        let Situation { needed, previous, .. } = *self.situation.borrow();
+        previous.is_some_and(|it| Some(it) != needed && self.store.versions().contains(&it))
+    }
+
     /// Resolves when `raft` names another version than this one.
     pub(crate) async fn needs_other(&self, version: Option<Version>) {
         let is_other = |now: &Situation| now.needed.is_some() && now.needed != version;

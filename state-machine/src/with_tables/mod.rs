@@ -11,7 +11,7 @@
 //! | `alone` | in such a cluster, the tables go on while the program does not start |
 //! | `rules` | one run of the program, as the tables call it |
 //! | `query_workers` | further processes of the program, which answer its queries |
-//! | `tries` | gives up an effect after its last try |
+//! | `tries` | begins the attempts at effects, and gives an effect up after its last try |
 //! | `inspection` | asks a new version whether it could begin the work that waits |
 
 mod alone;
@@ -28,6 +28,7 @@ use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use protocol::compat::Worded;
+use protocol::internal::proof;
 use protocol::machine::calls::Trace;
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::{Listing, Selection};
@@ -199,6 +200,14 @@ impl<L: Launcher> Machine for WithTables<L> {
             let found = serde_json::json!(inspect_all(&self.program, &self.tables)?);
             return Ok(CommandResult::Done(found.to_string().into()));
         }
+        if let Some(before) =
+            query.strip_prefix(proof::QUERY.as_bytes()).filter(|_| self.setup.is_trial())
+        {
+            let proof = self
+                .tables
+                .go_on_proving(&self.program, serde_json::from_slice(before).unwrap_or_default())?;
+            return Ok(CommandResult::Done(serde_json::json!(proof).to_string().into()));
+        }
         if let Some(alone) = &self.alone {
             return Ok(alone.answer(&self.tables, query, time_ms));
         }
@@ -228,7 +237,8 @@ impl<L: Launcher> Machine for WithTables<L> {
     }
 
     fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
-        self.tries.perform((&mut self.program, &self.tables), effect, attempt)
+        let shared = self.setup.shared_effects.as_ref();
+        self.tries.perform((&mut self.program, &self.tables, shared), effect, attempt)
     }
 
     fn notify(&mut self, notice: &Notice) -> Result<(), MachineError> {

@@ -1,16 +1,19 @@
 //! The leader's program runs an entry, and the tables of each node repeat what it wrote.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
 use protocol::internal::orders::{Ran, Repeated, Repetition, Setback};
+use protocol::internal::queues::Pace;
 use protocol::large_file;
 use protocol::machine::failure::ENDED;
 use protocol::machine::versions::Version;
+use tokio::sync::watch;
 
 use super::WithTables;
 use crate::files::DAMAGED;
-use crate::machine::{Entry, MachineError};
+use crate::machine::{Entry, MachineError, Position};
 use crate::program::{Launcher, not_running};
 use crate::runs_once::RunsOnce;
 use crate::tables;
@@ -59,6 +62,23 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
 
     fn is_purged(&self) -> bool {
         self.tables.is_purged()
+    }
+
+    fn paces(&self) -> BTreeMap<String, Pace> {
+        let declared = self.program.declaration().filter(|_| self.setup.shared_effects.is_some());
+        declared
+            .iter()
+            .flat_map(|it| &it.effects)
+            .map(|(name, it)| (name.clone(), it.pace()))
+            .collect()
+    }
+
+    fn withdrawn(&self) -> Vec<Position> {
+        self.tables.withdrawn_effects()
+    }
+
+    fn ended_attempts(&self) -> watch::Receiver<u64> {
+        self.tries.ends.subscribe()
     }
 
     fn go_back(&mut self, version: Version, reason: &str) {

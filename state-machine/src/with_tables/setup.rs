@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::query_workers::QueryWorkers;
 use crate::machine::MachineError;
+use crate::program::shared_effects::SharedEffects;
 use crate::program::{Instance, Launcher};
 use crate::tables::{self, Scrutiny, Tables};
 
@@ -12,6 +13,8 @@ use crate::tables::{self, Scrutiny, Tables};
 pub(crate) struct Setup<L: Launcher> {
     /// `None` in trials: the program answers its queries itself.
     pub(super) queries: Option<QueryWorkers<L>>,
+    /// `None` where no effect worker is a process.
+    pub(super) shared_effects: Option<SharedEffects>,
     reverses_rows: bool,
     purpose: Purpose,
     /// Whether `raft` wants the tables alone, if the next start of the program fails.
@@ -28,7 +31,17 @@ enum Purpose {
 
 impl<L: Launcher> Setup<L> {
     pub(crate) fn for_node(queries: Option<QueryWorkers<L>>) -> Self {
-        Self { queries, reverses_rows: false, purpose: Purpose::Node, keeps_tables: false }
+        Self {
+            queries,
+            shared_effects: None,
+            reverses_rows: false,
+            purpose: Purpose::Node,
+            keeps_tables: false,
+        }
+    }
+
+    pub(crate) fn with_shared_effects(self, shared: SharedEffects) -> Self {
+        Self { shared_effects: Some(shared), ..self }
     }
 
     pub(crate) fn for_trial(scrutiny: Scrutiny) -> Self {
@@ -80,6 +93,8 @@ impl<L: Launcher> Setup<L> {
             Purpose::Node | Purpose::Test => Scrutiny::All,
             Purpose::Trial(scrutiny) => scrutiny,
         };
+        tables.proofs.version = program.version().filter(|_| self.is_node());
+        tables.proofs.can_go_back = program.can_go_back();
         tables.serve(Arc::clone(declaration))?;
         if is_started_by_node && tables.must_change() && program.version().is_none() {
             let reason =

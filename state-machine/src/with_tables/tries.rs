@@ -1,4 +1,4 @@
-//! Gives up an effect of a program with tables after its last try.
+//! Begins the attempts at the effects of a program with tables, and gives an effect up after its last try.
 //!
 //! `raft` counts attempts. Only one that reaches the function of the effect is a *try*: a version that
 //! lacks the function, or a process that does not start, says nothing about the receiver.
@@ -6,20 +6,62 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::mpsc::{self, Receiver};
+use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::time::UNIX_EPOCH;
 
+use tokio::sync::watch;
+
 use crate::machine::{Attempt, Effect, Position, failed_attempt};
-use crate::program::performer::no_performer;
+use crate::program::performer::{NO_TRY, no_performer};
 use crate::program::processes::spawn;
+use crate::program::shared_effects::{Job, SharedEffects};
 use crate::program::{Instance, Launcher};
-use crate::tables::Tables;
+use crate::tables::{Tables, WITHDRAWN};
 
 /// Counts beyond twice the waiting effects, before those of ended effects are forgotten.
 const SPARE_COUNTS: u64 = 64;
 
 #[derive(Debug, Default)]
-pub(super) struct Tries(BTreeMap<Position, Count>);
+pub(super) struct Tries {
+    counts: BTreeMap<Position, Count>,
+    /// Counts the attempts that have ended, so that `raft` need not wait for its tick.
+    pub(super) ends: watch::Sender<u64>,
+}
+
+/// What is left to do when an attempt ends.
+struct Ending {
+    tries: Arc<AtomicU32>,
+    number: u32,
+    is_last: bool,
+    end: SyncSender<Attempt>,
+    ends: watch::Sender<u64>,
+}
+
+impl Ending {
+    fn finish(self, attempt: Attempt) {
+        drop(self.end.send(match attempt {
+            Attempt::Failed(error)
+                if self.is_last && self.tries.load(Ordering::Acquire) >= self.number =>
+            {
+                Attempt::GivenUp(error)
+            }
+            other @ (Attempt::Done(_)
+            | Attempt::GivenUp(_)
+            | Attempt::Failed(_)
+            | Attempt::Gone) => other,
+        }));
+        self.ends.send_modify(|count| *count += 1);
+    }
+
+    fn finish_shared(self, mut attempt: Attempt, has_tried: bool) {
+        if has_tried {
+            self.tries.store(self.number, Ordering::Release);
+        } else if let Attempt::Failed(reason) = &mut attempt {
+            reason.insert_str(0, NO_TRY);
+        }
+        self.finish(attempt);
+    }
+}
 
 #[derive(Debug, Default)]
 struct Count {
@@ -32,38 +74,50 @@ struct Count {
 impl Tries {
     pub(super) fn perform<L: Launcher>(
         &mut self,
-        (program, tables): (&mut Instance<L>, &Tables),
-        effect: Effect,
+        (program, tables, shared): (&mut Instance<L>, &Tables, Option<&SharedEffects>),
+        mut effect: Effect,
         attempt: u32,
     ) -> Receiver<Attempt> {
-        if self.0.len() as u64 > 2 * tables.agenda().effects + SPARE_COUNTS {
-            self.0.retain(|at, _| tables.has_effect(*at));
+        if self.counts.len() as u64 > 2 * tables.agenda().effects + SPARE_COUNTS {
+            self.counts.retain(|at, _| tables.has_effect(*at));
         }
-        let tries = self.counter(Position::of(&effect.id).unwrap_or_default(), attempt);
+        let at = Position::of(&effect.id).unwrap_or_default();
+        let tries = self.counter(at, attempt);
         let number = tries.load(Ordering::Acquire).saturating_add(1);
         let now_ms = UNIX_EPOCH.elapsed().map_or(0, |it| it.as_millis().try_into().unwrap_or(0));
-        let is_last = tables.is_last_try(&effect.id, number, now_ms);
+        let terms = match tables.terms_of_effect(at, number, now_ms) {
+            Ok(terms) => terms,
+            Err(error) => return failed_attempt(error.to_string()),
+        };
+        let ((end, ended), is_last) = (mpsc::sync_channel(1), terms.is_last_try);
+        let ending =
+            Ending { tries: Arc::clone(&tries), number, is_last, end, ends: self.ends.clone() };
+        if terms.is_withdrawn {
+            ending.finish(Attempt::GivenUp(WITHDRAWN.to_owned()));
+            return ended;
+        }
+        effect.id = terms.id.unwrap_or(effect.id);
+        let sharing = program.declaration().and_then(|it| it.effects.get(&effect.name));
+        if let (Some(shared), Some(sharing), Ok(owner)) = (shared, sharing, program.owner()) {
+            let (timeout, version) = (sharing.timeout(), program.version());
+            let finish = Box::new(|attempt, has_tried| ending.finish_shared(attempt, has_tried));
+            shared.begin(Job { effect, attempt: number, timeout, owner, version, finish });
+            return ended;
+        }
         let Some(running) = program.begin_try(effect, number, &tries) else {
             return no_performer();
         };
-        if !is_last {
+        // A simulation has no shared process, and a thread would make its runs differ.
+        if !is_last && shared.is_none() {
             return running;
         }
-        let (end, ended) = mpsc::sync_channel(1);
-        let give_up = move || match running.recv() {
-            Ok(Attempt::Failed(error)) if tries.load(Ordering::Acquire) >= number => {
-                drop(end.send(Attempt::GivenUp(error)));
-            }
-            Ok(other) => drop(end.send(other)),
-            Err(_lost) => {}
-        };
-        spawn("last-try", give_up)
+        spawn("try", move || _ = running.recv().map(|attempt| ending.finish(attempt)))
             .map_or_else(|error| failed_attempt(error.to_string()), |()| ended)
     }
 
     /// Each leader begins to count again.
     fn counter(&mut self, at: Position, attempt: u32) -> Arc<AtomicU32> {
-        let count = self.0.entry(at).or_default();
+        let count = self.counts.entry(at).or_default();
         if std::mem::replace(&mut count.attempt, attempt) >= attempt {
             count.tries = Arc::default();
         }

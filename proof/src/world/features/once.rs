@@ -10,7 +10,6 @@ use protocol::client::Outcome;
 use protocol::internal::orders::{Answer, Order};
 use protocol::level::{KNOWN, SOUND_TABLES};
 use protocol::machine::CommandResult;
-use protocol::machine::agenda::{Event as Happening, Position};
 use protocol::machine::entries::EntryBlob;
 use raft::command::{Command, Kind};
 use raft::consensus::Index;
@@ -34,6 +33,8 @@ const QUARANTINED: &str = "commands that were quarantined before their result";
 const STRUCK: &str = "leaders that were struck between a run and its commit";
 const UNREPEATED: &str = "copies that could not repeat a result";
 const MAILS: &str = "effects of runs that count";
+const DONE: &str = "workflows that are done";
+const CANCELLED: &str = "workflows that were cancelled";
 pub(super) const COUNTERS: &[&str] = &[
     BEGUN,
     VOID,
@@ -44,6 +45,8 @@ pub(super) const COUNTERS: &[&str] = &[
     STRUCK,
     UNREPEATED,
     MAILS,
+    DONE,
+    CANCELLED,
     IMPORTED,
     REPEATED,
 ];
@@ -213,10 +216,10 @@ impl World {
     pub fn check_mails(&mut self, slot: usize) {
         let mails = self.slots[slot].script.as_ref().map(super::Script::take_mails);
         for effect in mails.into_iter().flatten() {
-            let position = Position::of(&effect.id).expect("the host has checked the id");
-            let luck = serde_json::from_str::<BTreeMap<String, u64>>(effect.data.get())
-                .expect("it is JSON")["luck"];
-            let counted = match self.invariants.committed.results.of(position.0).cloned() {
+            let args: BTreeMap<String, u64> =
+                serde_json::from_str(effect.data.get()).expect("it is JSON");
+            let luck = args["luck"];
+            let counted = match self.invariants.committed.results.of(args["entry"]).cloned() {
                 Some(CommandResult::Done(mut result)) => Some(take_luck(&mut result)),
                 Some(_) | None => None,
             };
@@ -226,9 +229,7 @@ impl World {
                 "slot {slot} performs {}, of a run that does not count",
                 effect.id
             );
-            self.invariants
-                .effects
-                .note_outcome(position, Happening::outcome(&effect.id, Ok(String::new())));
+            self.invariants.effects.note_mail(effect.id);
             self.coverage.count(MAILS);
         }
     }
@@ -300,8 +301,22 @@ impl World {
         }
     }
 
-    /// Requires that no effect waits any more.
+    /// Requires that each workflow has ended, with each of its commands run once, and that no effect waits any more.
     pub fn check_mails_end(&mut self) {
+        let counts =
+            |world: &Self| world.slots[world.leader()?].machine.as_ref()?.workflow_counts();
+        // A cluster in which nothing has run since its last level has no such table.
+        if counts(self).is_some() {
+            self.require("end of all workflows", 30 * SECOND, |world| {
+                counts(world).is_some_and(|[wrong, ..]| wrong == 0)
+            });
+        }
+        let [_, done, cancelled] = counts(self).unwrap_or_default();
+        for (what, _) in
+            [(DONE, done), (CANCELLED, cancelled)].into_iter().filter(|(_, count)| *count > 0)
+        {
+            self.coverage.count(what);
+        }
         self.require("end of all effects", 30 * SECOND, |world| {
             let machine = world.leader().and_then(|slot| world.slots[slot].machine.as_ref());
             machine.and_then(|it| it.host.machine().agenda()).is_some_and(|it| it.effects == 0)

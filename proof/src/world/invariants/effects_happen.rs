@@ -25,6 +25,8 @@ pub struct Effects {
     finished: BTreeSet<(Position, Term, u64)>,
     /// The events that the attempts justify.
     outcomes: BTreeMap<Position, Vec<Event>>,
+    /// The ids of the effects of tables that have begun.
+    mails: BTreeSet<String>,
     /// The term of the first committed outcome of each effect.
     ended: BTreeMap<Position, Term>,
     /// Number of committed events.
@@ -39,9 +41,9 @@ impl Effects {
         self.ended.contains_key(&position)
     }
 
-    /// Records the outcome of an attempt that has no other checks.
-    pub fn note_outcome(&mut self, position: Position, event: Event) {
-        self.outcomes.entry(position).or_default().push(event);
+    /// An effect of tables has begun, whose receiver knows it by this id.
+    pub fn note_mail(&mut self, id: String) {
+        self.mails.insert(id);
     }
 
     /// Checks the last state of the program, in which nothing waits.
@@ -121,6 +123,13 @@ impl World {
         effects.events += 1;
         if let Some(position) = event.effect.as_deref().and_then(Position::of) {
             let is_true = effects.outcomes.get(&position).is_some_and(|all| all.contains(event));
+            let id = event.effect.as_deref().unwrap_or_default();
+            let is_mail = [id, id.rsplit('-').next().unwrap_or(id)]
+                .iter()
+                .any(|it| effects.mails.contains(*it));
+            let is_true = is_true
+                || is_mail
+                || event.error.as_deref() == Some("its workflow has cancelled it");
             assert!(is_true, "no attempt had the outcome {event:?}");
             effects.ended.entry(position).or_insert(term);
             self.coverage.count("outcomes of effects");

@@ -1,11 +1,13 @@
 //! A state machine whose type is chosen for each run.
 
+use std::collections::BTreeMap;
 use std::io::Read;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::internal::orders::{Ran, Repeated, Repetition, Run, Setback};
+use protocol::internal::queues::Pace;
 use protocol::machine::CommandResult;
 use protocol::machine::calls::Trace;
 use protocol::machine::entries::Entry;
@@ -18,6 +20,7 @@ use state_machine::machine::{
     Agenda, Attempt, Comparable, Effect, Listed, LogId, Machine, MachineError, Position,
     RestoreFailure,
 };
+use tokio::sync::watch;
 
 use super::{MachineDisk, Script, SharedState, Shelf, new_program, tables};
 
@@ -85,6 +88,20 @@ impl RunsOnce for AnyMachine {
     }
 
     fn go_back(&mut self, _: Version, _: &str) {}
+
+    // Only the server asks for these. Without them, `raft` finds the same at its ticks.
+
+    fn paces(&self) -> BTreeMap<String, Pace> {
+        BTreeMap::new()
+    }
+
+    fn withdrawn(&self) -> Vec<Position> {
+        Vec::new()
+    }
+
+    fn ended_attempts(&self) -> watch::Receiver<u64> {
+        watch::channel(0).1
+    }
 }
 
 impl Machine for AnyMachine {

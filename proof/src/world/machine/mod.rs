@@ -8,6 +8,7 @@ mod performer;
 mod program;
 mod shelf;
 mod tables;
+mod workflow;
 
 use std::sync::Arc;
 
@@ -80,6 +81,19 @@ impl MachineProcess {
     pub fn has_fired_all(&self) -> bool {
         let answer = self.host.machine().0.query(&tables::wrong_timers());
         matches!(answer, Ok(CommandResult::Done(rows)) if rows.starts_with(br#"{"rows":[[0]]"#))
+    }
+
+    /// Returns how many workflows are wrong or have not ended, how many are done, and how many cancelled.
+    pub fn workflow_counts(&self) -> Option<[u64; 3]> {
+        let Ok(CommandResult::Done(json)) =
+            self.host.machine().0.query(&workflow::workflow_counts())
+        else {
+            return None;
+        };
+        serde_json::from_value(
+            serde_json::from_slice::<serde_json::Value>(&json).ok()?["rows"][0].take(),
+        )
+        .ok()
     }
 
     /// Returns each entry that has left its luck in the tables, and that luck.

@@ -189,9 +189,12 @@ impl Performer for Script {
     ) -> Receiver<Attempt> {
         let State { now, rng, faults_stopped, attempts, mails, .. } = &mut *self.state();
         if let Some(mails) = mails {
+            // A workflow takes an empty result as a failure.
+            let result =
+                if effect.name == "ship" && !effect.time_ms.is_multiple_of(8) { "1" } else { "" };
             mails.push(effect);
             let (end, attempt) = mpsc::sync_channel(1);
-            drop(end.send(Attempt::Done(String::new())));
+            drop(end.send(Attempt::Done(result.to_owned())));
             return attempt;
         }
         attempts.as_mut().expect("the program has effects").begin(

@@ -21,6 +21,9 @@ use state_machine::kv::{Kv, MemoryEngine};
 use state_machine::machine::Machine as _;
 use tempfile::TempDir;
 
+use protocol::internal::WORKFLOWS_LEVEL;
+
+use super::workflow;
 use crate::kv_program::refuses;
 
 const MIGRATIONS: [&str; 3] = [
@@ -42,7 +45,7 @@ const UNCHECKPOINTED_BYTES: usize = 4_000 * 4_096;
 /// Returns the query that counts the timers that have not fired exactly once. One at which the program has
 /// died twice must not have fired.
 pub fn wrong_timers() -> Bytes {
-    let failed = "SELECT args ->> 'entry' FROM outrigger_work WHERE error IS NOT NULL";
+    let failed = "SELECT args ->> 'entry' FROM outrigger_work WHERE error NOT NULL AND args ->> 'entry' NOT NULL";
     let sql = format!("SELECT count(*) FROM timers WHERE fired != (entry NOT IN ({failed}))");
     format!("{SQL_QUERY} {}", json!({ "sql": sql })).into()
 }
@@ -102,7 +105,8 @@ impl TablesProgram {
         let message: Value = serde_json::from_slice(line).expect("the node sends JSON");
         if message["op"].is_null() {
             let is_meant = self.luck.is_some()
-                && message["error"]["detail"].as_str().is_some_and(|it| it.contains("times"));
+                && message["error"]["detail"].as_str().is_some_and(|it| it.contains("times"))
+                || message["error"]["kind"] == "NoWorkflow";
             assert!(message["error"].is_null() || is_meant, "a statement fails: {message}");
             self.replies.push(message);
         } else {
@@ -120,8 +124,14 @@ impl TablesProgram {
             return self.rules().unwrap_or_else(|ask| json!({ "ask": ask }));
         }
         let known = (1..=self.version.0).zip(MIGRATIONS);
-        let more = |name| if name == 1 && self.runs_once { OF_LUCK } else { "" };
-        let migration = |(name, sql): (u64, &str)| json!({"name": name.to_string(), "sql": sql.to_owned() + more(name)});
+        let more = |name| {
+            if name == 1 && self.runs_once {
+                format!("{OF_LUCK}; {}", workflow::TABLE)
+            } else {
+                String::new()
+            }
+        };
+        let migration = |(name, sql): (u64, &str)| json!({"name": name.to_string(), "sql": sql.to_owned() + &more(name)});
         let migrations: Vec<_> = known.map(migration).collect();
         let tables =
             json!({"migrations": migrations, "commands": {"kv": {}}, "queries": {"kv": {}}});
@@ -136,6 +146,16 @@ impl TablesProgram {
         if self.run["kind"] == "timer" {
             ask(sql(
                 "UPDATE timers SET fired = fired + 1 WHERE entry = ?",
+                json!([args["entry"]]),
+            ))?;
+            return Ok(json!({ "value": null }));
+        }
+        if self.run["kind"] == "workflow" {
+            return Ok(json!({ "value": workflow::replay(&self.run) }));
+        }
+        if let Some(column) = self.run["name"].as_str().filter(|_| self.run["kind"] == "step") {
+            ask(sql(
+                &format!("UPDATE flows SET {column} = {column} + 1 WHERE entry = ?"),
                 json!([args["entry"]]),
             ))?;
             return Ok(json!({ "value": null }));
@@ -177,6 +197,7 @@ impl TablesProgram {
             ask(sql("INSERT INTO lucks (entry, luck) VALUES (?, ?)", json!([entry, luck])))?;
             result.extend(luck.to_be_bytes());
             let fails = "SET times = iif(id = 1, times + 1, -1)";
+            let has_workflows = self.run["level"].as_u64() >= Some(WORKFLOWS_LEVEL.into());
             match luck % 40 {
                 0 => return Ok(json!({ "error": "KeyError" })),
                 // The first ends the transaction of the whole batch, and the second keeps a row.
@@ -186,6 +207,14 @@ impl TablesProgram {
                 7 if luck % 4_000 < 40 => {
                     let long = json!(["x".repeat(1_100_000)]);
                     ask(sql("UPDATE tried SET times = times + length(?) WHERE id = 1", long))?;
+                }
+                8..=10 if has_workflows => {
+                    ask(sql("INSERT INTO flows (entry) VALUES (?)", json!([entry])))?;
+                    ask(json!({"start": "order", "id": entry.to_string(), "args": {"entry": entry, "luck": luck}}))?;
+                }
+                choice @ 11..=14 if has_workflows => {
+                    let id = ask(sql("SELECT max(entry) FROM flows", json!([])))?["rows"][0][0].to_string();
+                    ask(if choice < 13 { json!({"send": "Paid", "to": id}) } else { json!({ "cancel_workflow": id }) })?;
                 }
                 _ => {}
             }

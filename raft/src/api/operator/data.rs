@@ -35,8 +35,8 @@ const PATIENCE: Duration = Duration::from_mins(1);
 pub(crate) enum Declined {
     #[error("this needs a program with tables, whose state machine has started")]
     NoTables,
-    #[error("{}", level::lacking(LEVEL, *.0))]
-    Level(Level),
+    #[error("{}", level::lacking(*.0, *.1))]
+    Level(Level, Level),
     #[error("the request has more than 1 MiB, or cannot be read")]
     Invalid,
     #[error("its state machine has not applied entry {0}; see `outrigger status --all`")]
@@ -66,10 +66,10 @@ pub(crate) enum Declined {
     Panic(#[from] JoinError),
 }
 
-fn check(node: &OperatorServer) -> Result<(), Declined> {
+fn check(node: &OperatorServer, needed: Level) -> Result<(), Declined> {
     node.shared.machine.borrow().can.has_tables.then_some(()).ok_or(Declined::NoTables)?;
     let level = node.shared.commits.borrow().level;
-    (level >= LEVEL).then_some(()).ok_or(Declined::Level(level))
+    (level >= needed).then_some(()).ok_or(Declined::Level(needed, level))
 }
 
 pub(super) async fn edit(
@@ -77,11 +77,11 @@ pub(super) async fn edit(
     due: Instant,
     edit: &Base64,
 ) -> Result<Edited, Declined> {
-    node.server.wait_for_level(due, |level| level >= LEVEL).await;
-    check(node)?;
-    let edit =
-        edit.bytes().filter(|it| it.len() <= MAX_COMMAND_BYTES && Edit::decode(it).is_some());
-    Ok(write_edit(&node.server, due, edit.ok_or(Declined::Invalid)?.into()).await)
+    let edit = edit.bytes().filter(|it| it.len() <= MAX_COMMAND_BYTES).ok_or(Declined::Invalid)?;
+    let needed = Edit::decode(&edit).ok_or(Declined::Invalid)?.level();
+    node.server.wait_for_level(due, |level| level >= needed).await;
+    check(node, needed)?;
+    Ok(write_edit(&node.server, due, edit.into()).await)
 }
 
 /// Returns whether `progress` has reached its goal, which it tells by `None`. It may take long while its number changes.
@@ -125,7 +125,7 @@ pub(super) async fn purge_state(
     let (shared, reports) = (&node.shared, &node.shared.reports);
     reports.purged_state.store(0, Ordering::Relaxed);
     wait_until_applied(node, due, entry).await?;
-    check(node)?;
+    check(node, LEVEL)?;
     tracing::warn!(client = node.server.who(), entry, "an operator purges this node");
     purge_tables(node, true).await?;
     let directory = shared.node.directory.with_file_name("");

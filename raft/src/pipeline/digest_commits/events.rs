@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::compat::{MachineState, Worded};
 use protocol::internal::orders::{Answer, Order};
+use protocol::internal::queues::Queues;
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Report, Review};
 use protocol::machine::calls::Trace;
@@ -117,6 +118,8 @@ pub(crate) enum LinkEvent {
     Released(MachineEvent, Detail),
     /// To an [`Order`].
     Answer(Answer),
+    /// An attempt at an effect of tables has ended. The next review tells how.
+    AttemptEnded,
 }
 
 /// What the link knows beyond a [`MachineEvent`].
@@ -132,6 +135,8 @@ pub(crate) enum Detail {
     },
     /// With [`MachineEvent::Applied`]: what the entries have done beyond their results.
     Traces(Vec<Trace>),
+    /// With [`MachineEvent::Reviewed`], from tables.
+    Queues(Queues),
 }
 
 impl From<MachineEvent> for LinkEvent {

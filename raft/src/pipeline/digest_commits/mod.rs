@@ -109,7 +109,7 @@ pub struct DigestCommits {
     pub(super) is_loading: bool,
     /// The time of all queries, if the node only answers about the past.
     past_ms: Option<u64>,
-    /// Whether this process has seen a committed command.
+    /// Whether this process has seen a committed command, or a snapshot that it has not taken itself.
     has_commands: bool,
     unanswered: Option<Unanswered>,
     /// Highest entry that a state machine has applied since the start of this process. `applied`
@@ -406,6 +406,7 @@ impl DigestCommits {
     /// some of these entries, it is restored from the snapshot.
     pub fn install(&mut self, last: Index, session_table: SessionTable, callers: Vec<Waiting>) {
         self.sessions.install(session_table);
+        self.has_commands = true;
         self.levels.note_committed(self.sessions.level());
         for waiting in callers {
             let outcome = self.sessions.outcome_of_replaced(waiting.command_id, waiting.checksum);
@@ -437,7 +438,7 @@ impl DigestCommits {
             given: self.batches.given(),
             in_flight: self.batches.last_in_flight(),
             is_loading: self.is_loading,
-            has_commands: self.has_commands || self.switching.saved > Index(0),
+            has_commands: self.has_commands,
             level: self.levels.status(),
             offered_level: self.levels.raft,
             logged_level: self.levels.own,
@@ -517,6 +518,7 @@ impl DigestCommits {
         };
         let Some(results) = self.once.queue.repeated() else { return };
         self.once.patience = Some(repeated.patience_s / MACHINE_TIMEOUT.as_secs());
+        self.reviews.has_news |= repeated.effects > 0;
         let Some(entry) = repeated.differs_at else { return self.digest_results(results) };
         self.batches.returned(self.now);
         self.check(|checks, view| checks.results.note_unrepeated(view, Index(entry)));
@@ -528,6 +530,7 @@ impl DigestCommits {
         let (event, detail) = match event {
             LinkEvent::Released(event, detail) => (event, detail),
             LinkEvent::Answer(answer) => return self.on_answer(answer),
+            LinkEvent::AttemptEnded => return self.reviews.note_attempt(),
         };
         match detail {
             Detail::None => {}
@@ -535,6 +538,7 @@ impl DigestCommits {
                 self.once.lacks_program = lacks_program;
                 self.checks.results.describe_machine(surroundings, is_durable);
             }
+            Detail::Queues(queues) => self.reviews.queues = Some(queues),
             Detail::Traces(traces) => self.checks.results.note_traces(traces),
         }
         self.health.has_answered |= matches!(

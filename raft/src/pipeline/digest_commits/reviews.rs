@@ -1,5 +1,6 @@
 //! The calls that read the agenda of the state machine, one at a time.
 
+use protocol::internal::queues::Queues;
 use protocol::machine::agenda::{Agenda, Report, Review};
 
 use super::{DigestCommits, MachineTask};
@@ -11,14 +12,30 @@ pub(in crate::pipeline) struct Reviews {
     pub(in crate::pipeline) agenda: Option<(Index, Agenda)>,
     /// The newest answer, until the first stage takes it.
     pub(in crate::pipeline) report: Option<Report>,
+    /// What tables have said beside it.
+    pub(super) queues: Option<Queues>,
     pub(super) is_open: bool,
+    /// Whether an attempt has ended.
+    has_ends: bool,
+    /// Whether anything of this has changed, so that the controller should not wait for its tick.
+    pub(in crate::pipeline) has_news: bool,
 }
 
 impl Reviews {
     pub(super) fn answered(&mut self, report: Report) {
         if std::mem::take(&mut self.is_open) {
-            self.report = Some(report);
+            (self.report, self.has_news) = (Some(report), true);
         }
+    }
+
+    pub(super) fn note_attempt(&mut self) {
+        (self.has_ends, self.has_news) = (true, true);
+    }
+
+    /// Returns the queues of the newest answer, and whether an attempt has ended.
+    pub(in crate::pipeline) fn take_news(&mut self) -> (Option<Queues>, bool) {
+        self.has_news = false;
+        (self.queues.take(), std::mem::take(&mut self.has_ends))
     }
 
     pub(super) fn abandon(&mut self) {

@@ -125,6 +125,7 @@ impl DigestCommits {
         let found = tail.iter().rev().find(is_correction);
         self.switching.last_correction = found.map_or(unseen, |entry| entry.id.index);
         self.inherited = last;
+        self.has_commands |= self.switching.saved > Index(0);
     }
 
     /// Returns whether the connected program, which has applied `applied`, may know a switch that

@@ -140,6 +140,12 @@ impl DigestEntries {
         }
         if self.commits.sessions.resolution().is_some() {
             self.run_once(&mut actions);
+            // The only voter needs no answer to its round, so the second turn can start effects.
+            for _ in 0..2 {
+                if leads && (self.commits.reviews.has_news || self.controllers.timers.may_start()) {
+                    self.run_controllers(crate::control::Turn::Effects, &mut actions);
+                }
+            }
         }
         if takes {
             self.feed.fetched = Vec::new();

@@ -9,7 +9,7 @@ use super::{DigestEntries, EntriesActions, ExtraEvent, core};
 use crate::consensus::{
     Envelope, Input, Message, NodeId, Proposal, ProposalId, ReadId, RoleName, Token,
 };
-use crate::control::{self, Actions, Controllers, OwnEntry, View};
+use crate::control::{self, Actions, Controllers, OwnEntry, Turn, View};
 use crate::counters::ResultNews;
 use crate::membership::start_over::Differences;
 use crate::membership::starts::Starts;
@@ -141,7 +141,9 @@ impl DigestEntries {
         (&mut self.controllers, view)
     }
 
-    pub(super) fn run_controllers(&mut self, is_housekeeping: bool, actions: &mut EntriesActions) {
+    pub(super) fn run_controllers(&mut self, turn: Turn, actions: &mut EntriesActions) {
+        let (queues, has_ends) = self.commits.reviews.take_news();
+        self.controllers.timers.note_tables(queues, has_ends, self.now * self.tick_ms);
         let (controllers, view) = self.view();
         let Actions {
             propose,
@@ -153,7 +155,7 @@ impl DigestEntries {
             compare,
             forget_odd,
             confirmation,
-        } = controllers.run(&view, is_housekeeping);
+        } = controllers.run(&view, turn);
         self.commits.reviews.report = None;
         if !propose.is_empty() {
             self.propose(propose, actions);
@@ -183,7 +185,9 @@ impl DigestEntries {
         if let Some((entry, confirmation)) = confirmation {
             self.commits.check(|checks, view| checks.confirm(view, entry, confirmation));
         }
-        self.send_repairs(actions);
+        if turn != Turn::Effects {
+            self.send_repairs(actions);
+        }
     }
 
     /// The core does not offer these snapshots, because the peers lack no entry.

@@ -39,7 +39,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use futures_util::{FutureExt, future::poll_immediate};
 use protocol::compat::{MachineRequest, MachineState};
-use protocol::machine::agenda::Report;
+use protocol::internal::queues::Queues;
 use protocol::machine::calls::{self, ApplyAnswer, Description};
 use protocol::machine::failure::{ENDED, STARTING};
 use protocol::machine::queries::{Answers, Queries};
@@ -250,8 +250,11 @@ impl<E: From<LinkEvent>, C: Into<LinkCall>> Link<E, C> {
             self.fails_since = None;
         }
         let pings = report_pings(connection.client.clone(), self.events.clone());
+        let can = self.known.borrow().can;
+        let attempts = orders::report_attempts(connection.client.clone(), can, self.events.clone());
         tokio::select! {
             ended = self.run_calls(attachment, connection) => ended,
+            ended = attempts => ended,
             ended = pings => ended,
         }
     }
@@ -589,8 +592,11 @@ async fn checksum(client: StateMachineServiceClient, index: Index) -> CallResult
 /// It waits behind the batches, whose own limit detects a state machine that hangs.
 async fn review(client: StateMachineServiceClient, request: Query) -> CallResult {
     let broken = match client.query(deadline(MAX_DEADLINE), request).await {
-        Ok(Ok(result)) => match Report::of(&result) {
-            Some(report) => return Ok(MachineEvent::Reviewed(Box::new(report)).into()),
+        Ok(Ok(result)) => match Queues::with_report(&result) {
+            Some((report, queues)) => {
+                let detail = queues.map_or(Detail::None, Detail::Queues);
+                return Ok(LinkEvent::Released(MachineEvent::Reviewed(Box::new(report)), detail));
+            }
             None => "reported an invalid agenda".to_owned(),
         },
         Ok(Err(contract::QueryError::Access(AccessError::Stopping))) => return Err(Down::Ended),

@@ -1,19 +1,51 @@
 //! Sends an [order](protocol::internal::orders) to the tables, and fetches its answer. Each can be longer than a frame.
 
+use std::convert::Infallible;
+use std::time::Duration;
+
 use bytes::Bytes;
 use prost::Message as _;
-use protocol::compat::MachineRequest;
+use protocol::compat::{Capabilities, MachineRequest};
+use protocol::internal::WORKFLOWS_LEVEL;
 use protocol::internal::orders::{Answer, Order, Piece};
 use protocol::machine::calls::Call;
 use protocol::machine::{AccessError, CommandResult, QueryError, StateMachineServiceClient};
 use protocol::wire::MAX_DEADLINE;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::ping::while_alive;
 use super::{CallResult, Down, KnownMachine};
 use crate::consensus::Index;
 use crate::deadline;
 use crate::pipeline::digest_commits::{LinkEvent, MachineEvent};
+
+/// Pause after a failed wait for an attempt. Meanwhile, the reviews at the ticks find its end.
+const AWAIT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Reports when attempts at the effects of tables end. The other calls notice a broken connection.
+pub(super) async fn report_attempts(
+    client: StateMachineServiceClient,
+    can: Capabilities,
+    events: mpsc::Sender<impl From<LinkEvent>>,
+) -> Result<Infallible, Down> {
+    if !can.has_tables || can.level < Some(WORKFLOWS_LEVEL) {
+        return std::future::pending().await;
+    }
+    let mut count = 0;
+    loop {
+        let request = MachineRequest::Call(Call::AwaitAttempt(count)).into_query();
+        match client.query(deadline(MAX_DEADLINE), request).await {
+            Ok(Ok(CommandResult::Done(new))) if let Ok(new) = new[..].try_into() => {
+                count = u64::from_be_bytes(new);
+                events
+                    .send(LinkEvent::AttemptEnded.into())
+                    .await
+                    .map_err(|_closed| Down::Closed)?;
+            }
+            Ok(_) | Err(_) => tokio::time::sleep(AWAIT_PAUSE).await,
+        }
+    }
+}
 
 /// Sends all pieces but the last one, so that no later call passes the order. Returns the call that sends the last one.
 pub(super) async fn begin(

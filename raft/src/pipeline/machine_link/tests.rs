@@ -257,7 +257,7 @@ async fn only_a_machine_that_announces_the_call_tells_its_agenda_with_a_batch() 
         let answer =
             apply(client.clone(), request, TIMEOUT, known.clone()).await.map(|it| match it {
                 LinkEvent::Released(event, _) => event,
-                LinkEvent::Answer(answer) => panic!("{answer:?}"),
+                other @ (LinkEvent::Answer(_) | LinkEvent::AttemptEnded) => panic!("{other:?}"),
             });
         (format!("{answer:?}"), known.borrow().agenda.as_ref().map(|(index, _)| *index))
     };

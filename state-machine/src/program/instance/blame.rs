@@ -36,6 +36,10 @@ impl<L: Launcher> Instance<L> {
         reason
     }
 
+    pub(crate) fn can_go_back(&self) -> bool {
+        self.versions.as_ref().is_some_and(Choice::can_go_back)
+    }
+
     /// Records that the migrations of this version have failed on the leader.
     pub(crate) fn go_back(&self, reason: &str) {
         // `outrigger upgrade` takes the reason from here, because the cluster has soon gone back.

@@ -158,6 +158,8 @@ fn statement_with_few_long_instructions_is_stopped_at_the_limit() {
 #[test]
 fn key_does_not_keep_a_refusal_for_a_backlog() {
     for (mut node, is_kept) in [(Node::new(), false), (old_node(), true)] {
+        // From level 12 on, a backlog refuses nothing.
+        node.tables.level = node.tables.level.min(11);
         let fill = format!(
             "{COUNT} LIMIT {MAX_WAITING_EFFECTS}) INSERT INTO outrigger_effects \
              (entry, number, name, args, time_ms) SELECT 0, i, 'mail', '{{}}', 0 FROM n"

@@ -1,0 +1,102 @@
+//! Lets the new version replay all workflows that wait, and tells the nodes how far that has gone.
+
+use std::fmt::Write;
+
+use protocol::internal::WORKFLOWS_LEVEL;
+use protocol::internal::proof::Proof;
+use protocol::machine::tables::SQL_QUERY;
+use protocol::machine::versions::Version;
+use raft_client::{Client, Error};
+use serde_json::json;
+use state_machine::internal::note_trial;
+
+use super::history::History;
+use super::nodes::Change;
+use super::objection::Objection;
+use super::trial::Trial;
+use crate::commands::print;
+
+const ADVICE: &str = "Keep the old way for the workflows that have passed this place:
+
+    if flow.changed(\"a-name-for-this-change\"):
+        …the new steps…
+    else:
+        …the old steps…
+
+Or let a workflow rest with `outrigger workflows park ID`. With `upgrade --force`, those that do not fit fail when they wake, and are kept.";
+
+/// Prints what the proof has found. The trial has the state at the start of `history`, and has applied nothing since.
+pub(super) async fn run(
+    trial: &Trial,
+    change: &Change,
+    history: &History,
+    is_forced: bool,
+) -> Result<(), Objection> {
+    if history.level < WORKFLOWS_LEVEL {
+        return Ok(());
+    }
+    let verdict = match trial.prove().await {
+        Ok(Proof { count, unfit, first_unfit: Some((workflow, why)), .. }) => {
+            Err(Objection::Workflows(format!(
+                "{unfit} of {count} waiting workflows do not fit the new version.\n  {workflow}: {why}\n{ADVICE}"
+            )))
+        }
+        Ok(proof) => {
+            print(&describe(&proof));
+            Ok(())
+        }
+        Err(fault) => {
+            Err(Objection::Workflows(format!("the waiting workflows cannot be proven: {fault}")))
+        }
+    };
+    let entry = match verdict {
+        Ok(()) => Some(history.start().index.0),
+        Err(_) if is_forced => None,
+        Err(_) => Some(0),
+    };
+    for node in &change.nodes {
+        if let Err(error) = note_trial(&node.description.directory, change.new, entry) {
+            print(&format!(
+                "If {} leads at the switch, writes wait while it replays all workflows: {error}\n",
+                node.name()
+            ));
+        }
+    }
+    verdict
+}
+
+fn describe(Proof { count, old_ways, .. }: &Proof) -> String {
+    let mut text = match count {
+        0 => String::new(),
+        1 => "The waiting workflow reaches the same wait with the new version.\n".to_owned(),
+        _ => format!("All {count} waiting workflows reach the same wait with the new version.\n"),
+    };
+    for (name, changes) in old_ways {
+        for (change, count) in changes {
+            let verdict = match count {
+                0 => "no running workflow takes the old way. Unless a failed or parked one does, you can delete it".to_owned(),
+                1 => "1 workflow still takes the old way".to_owned(),
+                _ => format!("{count} workflows still take the old way"),
+            };
+            let _ = writeln!(text, "  {name}, changed({change:?}): {verdict}.");
+        }
+    }
+    text
+}
+
+/// Whether the cluster no longer has to prove this version. If that proof fails, the cluster goes back.
+pub(super) async fn has_passed_switch(client: &Client, version: Version) -> bool {
+    let sql = "SELECT 1 FROM outrigger_facts WHERE version <> ? AND EXISTS (SELECT 1 FROM outrigger_workflows WHERE state = 'running')";
+    match client
+        .query(
+            format!("{SQL_QUERY} {}", json!({ "sql": sql, "values": [version.to_string()] }))
+                .into(),
+        )
+        .await
+    {
+        Ok(answer) => serde_json::from_slice::<serde_json::Value>(&answer.result)
+            .is_ok_and(|it| it["rows"] == json!([])),
+        // Below level 12, there is no such table.
+        Err(error) => matches!(error, Error::Refused(_)),
+    }
+}

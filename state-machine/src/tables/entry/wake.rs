@@ -1,0 +1,184 @@
+//! Lets workflows go on: replays a function, begins the steps that it asks for, and repeats that until the workflow waits.
+//!
+//! The command of a step is a run of its own, between two replays. So it has a savepoint, a time limit and a second try
+//! like any timer, and a step that fails leaves the earlier steps as they are.
+
+use serde_json::value::RawValue;
+
+use super::{Manner, Plans, Step};
+use crate::tables::run::{End, Kind, Run};
+use crate::tables::work::{self, Task};
+use crate::tables::workflows::{self, Next, Outcome, Workflow};
+
+/// Most replays for one command, event or timer. The others wait for a later entry, so that commands get their turn.
+const REPLAYS: usize = 32;
+
+/// Why a workflow does not go on.
+enum Halt {
+    Waits,
+    /// It could go on, but not in this entry.
+    Later,
+    Fails(String),
+}
+
+impl<M: Manner> Step<'_, M> {
+    /// Lets all workflows go on that were woken. Returns how many have failed.
+    pub(super) fn wake_workflows(&mut self) -> Result<usize, M::Stop> {
+        let (mut replays, mut failures) = (REPLAYS, 0);
+        while !self.woken.is_empty() {
+            for id in std::mem::take(&mut self.woken) {
+                failures += usize::from(self.wake(&id, None, &mut replays)?);
+                // A run that hangs begins the entry again, twice, so many of them would hold up all commands for minutes.
+                if failures > 0 {
+                    replays = 0;
+                }
+            }
+        }
+        Ok(failures)
+    }
+
+    /// Runs a timer of a workflow, or its failed work. Returns whether the workflow has failed.
+    pub(super) fn wake_by_task(&mut self, task: Task) -> Result<bool, M::Stop> {
+        match task.workflow.clone() {
+            Some((id, Some(step))) => {
+                self.agent().end_time(&id, step).map(|()| false).map_err(Into::into)
+            }
+            Some((id, None)) if task.has_failed() => self.retry(&id, Some(task)),
+            Some((id, None)) => self.wake(&id, Some(task), &mut { REPLAYS }),
+            None => Ok(false),
+        }
+    }
+
+    /// Lets a halted workflow go on. No proof has looked at it, so it is replayed even if it still waits.
+    pub(super) fn retry(&mut self, id: &str, task: Option<Task>) -> Result<bool, M::Stop> {
+        self.agent().resume(id)?;
+        if let Some(workflow) =
+            Workflow::running(&self.tables.sql, id)?.filter(|it| it.open_wait().is_some())
+            && let Err(unfit) = workflow.judge(self.replay(&workflow)?)
+        {
+            return self.fail(id, &workflow.name, task, unfit.to_string()).map(|()| true);
+        }
+        self.wake(id, task, &mut { REPLAYS })
+    }
+
+    /// `task` is kept if there is one, so that failed work keeps its id.
+    fn fail(
+        &mut self,
+        id: &str,
+        name: &str,
+        task: Option<Task>,
+        error: String,
+    ) -> Result<(), M::Stop> {
+        self.agent().fail(id, &error)?;
+        let task =
+            task.unwrap_or_else(|| Task::of_workflow(self.agent().next_position(), name, id));
+        self.keep_failed(task, error)
+    }
+
+    /// Returns whether it has failed.
+    fn wake(&mut self, id: &str, task: Option<Task>, replays: &mut usize) -> Result<bool, M::Stop> {
+        let mut name = None;
+        let halt = loop {
+            let Some(workflow) = Workflow::running(&self.tables.sql, id)? else {
+                break Halt::Waits;
+            };
+            if name.replace(workflow.name.clone()).is_none() {
+                self.agent().note_move(id)?;
+            }
+            let known = self.woken.len();
+            let halt = self.advance(&workflow, replays)?;
+            // This loop looks at its own workflow again.
+            self.woken.extract_if(known.., |it| it == id).for_each(drop);
+            if let Some(halt) = halt {
+                break halt;
+            }
+        };
+        let (name, has_failed) = (name.unwrap_or_default(), matches!(halt, Halt::Fails(_)));
+        match halt {
+            Halt::Waits => {}
+            Halt::Later => self.agent().wake_later(id, &name)?,
+            Halt::Fails(error) => self.fail(id, &name, task, error)?,
+        }
+        *self.plans = Plans { wake_at_ms: work::next_due(&self.tables.sql)?, have_changed: true };
+        Ok(has_failed)
+    }
+
+    /// Does the next thing that a workflow can do.
+    fn advance(
+        &mut self,
+        workflow: &Workflow,
+        replays: &mut usize,
+    ) -> Result<Option<Halt>, M::Stop> {
+        let id = &workflow.id;
+        if let Some(wait) = workflow.open_wait() {
+            if workflow.must_cancel_open_wait() {
+                return Ok(self.agent().withdraw_for_cancellation(id).map(|()| None)?);
+            }
+            let mut calls =
+                wait.open_calls().take(if wait.first { 1 } else { usize::MAX }).peekable();
+            let halt = calls.peek().is_none().then_some(Halt::Waits);
+            for step in calls {
+                if !self.manner.may_fire_more(self.tables) {
+                    return Ok(Some(Halt::Later));
+                }
+                match self.call(workflow, step.number, &step.name, &step.args)? {
+                    Ok(outcome) => self.agent().end_step(id, step.number, outcome)?,
+                    Err(halt) => return Ok(Some(halt)),
+                }
+            }
+            return Ok(halt);
+        }
+        if *replays == 0 || !self.manner.may_fire_more(self.tables) {
+            return Ok(Some(Halt::Later));
+        }
+        *replays -= 1;
+        let (number, keep_ms) =
+            (workflow.next_number(), workflows::keep_ms(self.tables, &workflow.name));
+        let (next, changes) = match workflow.judge(self.replay(workflow)?) {
+            Ok(replayed) => replayed,
+            Err(unfit) => return Ok(Some(Halt::Fails(unfit.to_string()))),
+        };
+        self.agent().note_changes(workflow, &changes)?;
+        match next {
+            Next::Waits => return Ok(Some(Halt::Waits)),
+            Next::Ends(outcome) => self.agent().finish(id, outcome, keep_ms)?,
+            Next::Again(args) => self.agent().begin_again(workflow, &args)?,
+            Next::Wait(wait) => match wait.only_call().filter(|_| !workflow.must_cancel(&wait)) {
+                // A command that fails is not in the journal, so that the next version may call another one.
+                Some(call) => match self.call(workflow, number, &call.name, call.args())? {
+                    Ok(outcome) => self.agent().add_call(workflow, call, &outcome)?,
+                    Err(halt) => return Ok(Some(halt)),
+                },
+                None => self.agent().begin_wait(workflow, &wait)?,
+            },
+        }
+        Ok(None)
+    }
+
+    fn replay(&mut self, workflow: &Workflow) -> Result<End, M::Stop> {
+        let work = format!("{}, before step {}", workflow.id, workflow.next_number());
+        let run = self.new_run(Kind::Workflow, &workflow.name, &workflow.args);
+        self.run(&Run { work: Some(&work), workflow: Some(workflow), ..run })
+    }
+
+    /// Runs the command of a step. The workflow sees its refusal, but not its exception.
+    fn call(
+        &mut self,
+        workflow: &Workflow,
+        number: u32,
+        name: &str,
+        args: &RawValue,
+    ) -> Result<Result<Outcome, Halt>, M::Stop> {
+        let (work, cause) =
+            (format!("{}, step {number}", workflow.id), workflow.cause_of(number, &[], name, args));
+        let run =
+            Run { work: Some(&work), cause: Some(&cause), ..self.new_run(Kind::Step, name, args) };
+        Ok(match self.run(&run)? {
+            End::Value(value) => Ok(Ok(String::from_utf8_lossy(&value).into_owned())),
+            End::Refused(refusal) => Ok(Err(refusal)),
+            End::Raised(error) | End::Failed(error) => {
+                Err(Halt::Fails(format!("step {number}, the call of {name}: {error}")))
+            }
+        })
+    }
+}

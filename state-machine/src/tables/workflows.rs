@@ -1,0 +1,137 @@
+//! A workflow is a function of its arguments and its *journal*: the steps that it has asked for, and their outcomes.
+//!
+//! ```text
+//!  a command, an effect's end, a timer ─▶ Agent ─▶ rows ─▶ Workflow ══ replay ══▶ program
+//!                                           ▲                                       │
+//!                                           └────────── Next: a wait, or the end ◀──┘
+//! ```
+//!
+//! All rules are here, so that a library only replays the function. That run can ask for nothing, so a proof is the same run
+//! with its answer thrown away. The rows change by statements of the node, which every copy repeats.
+//!
+//! | module | content |
+//! |---|---|
+//! | `journal` | a workflow as it is read and sent, and the rules of cancellation |
+//! | `replay` | what the answer of the program means |
+//! | `agent` | all changes to the rows |
+//! | `proof` | replays the workflows that wait, in a trial and at a switch |
+//!
+//! The loop that drives them is in [`entry`](super::entry).
+
+mod agent;
+mod journal;
+mod proof;
+mod replay;
+
+use protocol::machine::tables::Refusal;
+use rusqlite::{OptionalExtension, Result, params};
+use serde_json::json;
+
+pub(super) use self::agent::Agent;
+pub(super) use self::journal::Workflow;
+pub use self::proof::note_trial;
+pub(crate) use self::proof::{Proofs, Unproven};
+pub(super) use self::replay::Next;
+use super::Tables;
+use super::sql::Sql;
+use super::work::number_at;
+
+/// Why an effect was given up that its workflow no longer wants.
+pub(crate) const WITHDRAWN: &str = "its workflow has cancelled it";
+pub(super) const NEEDS_LEVEL: &str =
+    "workflows need level 12: upgrade all nodes, and release the level if you hold it";
+pub(super) const ASKS_NOTHING: &str =
+    "the function of a workflow has no transaction; use flow.call";
+pub(super) const LONG_RESULT: &str = "its result has more than 64 KiB, which is too much for a journal. Keep the data in a table, and return its key";
+/// How long an ended workflow stays, unless its program says otherwise (7 days).
+const KEEP_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+/// Most ended workflows that one entry deletes.
+const DELETED_PER_ENTRY: u32 = 200;
+
+/// How a step or a workflow has ended: with this JSON, or with a refusal.
+pub(super) type Outcome = std::result::Result<String, Refusal>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum State {
+    Running,
+    /// It has failed, or is parked. Its steps can end, but its function is not woken.
+    Halted,
+    Ended,
+}
+
+/// Gives the tables what level 12 needs, as a write of the present entry.
+pub(super) fn begin(Tables { sql, cluster, proofs, .. }: &Tables) -> Result<()> {
+    add_tables(sql)?;
+    if let Some(journal) = sql.journal.borrow_mut().as_mut() {
+        journal.writes.adds_workflows = true;
+    }
+    let facts = params![format!("{cluster:032x}"), proofs.version.map(|it| it.to_string())];
+    sql.change("INSERT INTO outrigger_facts VALUES (?, ?)", facts).map(drop)
+}
+
+/// The log cannot hold these statements, because those of a leader may change only rows.
+pub(super) fn add_tables(sql: &Sql) -> Result<()> {
+    // At a savepoint, a search writes what it has gathered, which a change of the schema would lose.
+    sql.db.execute_batch(&format!(
+        "SAVEPOINT level; {} RELEASE level",
+        include_str!("workflows.sql")
+    ))?;
+    sql.note_schema()
+}
+
+pub(super) fn keep_ms(tables: &Tables, name: &str) -> u64 {
+    tables.declaration.workflows.get(name).and_then(|it| it.keep_ms).unwrap_or(KEEP_MS)
+}
+
+/// Returns the state of a workflow, and its name.
+pub(super) fn state(sql: &Sql, id: &str) -> Result<Option<(State, String)>> {
+    let select =
+        "SELECT state = 'running', ended_ms IS NULL, name FROM outrigger_workflows WHERE id = ?";
+    let found = sql.own(select)?.query_one([id], |row| row.try_into()).optional()?;
+    Ok(found.map(|(is_running, is_open, name): (bool, bool, _)| match (is_running, is_open) {
+        (true, _) => (State::Running, name),
+        (false, true) => (State::Halted, name),
+        (false, false) => (State::Ended, name),
+    }))
+}
+
+/// Returns what a program learns about a workflow, as JSON.
+pub(super) fn describe(sql: &Sql, id: &str) -> Result<Option<String>> {
+    if !sql.finds_workflows()? {
+        return Ok(None);
+    }
+    let select =
+        "SELECT name, state, coalesce(result, 'null'), error FROM outrigger_workflows WHERE id = ?";
+    let found = sql.own(select)?.query_one([id], |row| row.try_into()).optional()?;
+    // The result stays text, so that no number changes.
+    Ok(found.map(|(name, state, result, error): (String, String, String, Option<String>)| {
+        let others = json!({ "id": id, "name": name, "state": state, "error": error }).to_string();
+        format!(r#"{{"result":{result},{}"#, &others[1..])
+    }))
+}
+
+pub(super) fn next_deletion(sql: &Sql) -> Result<Option<u64>> {
+    if !sql.has_workflows() {
+        return Ok(None);
+    }
+    let first = "SELECT delete_ms FROM outrigger_workflows WHERE delete_ms IS NOT NULL ORDER BY delete_ms LIMIT 1";
+    sql.own(first)?.query_one([], |row| number_at(row, 0)).optional()
+}
+
+/// Deletes some of the workflows whose time is over.
+pub(super) fn delete_ended(sql: &Sql, time_ms: u64) -> Result<()> {
+    if next_deletion(sql)?.is_none_or(|at_ms| at_ms > time_ms) {
+        return Ok(());
+    }
+    for delete in [
+        "DELETE FROM outrigger_steps WHERE workflow IN \
+         (SELECT id FROM outrigger_workflows WHERE delete_ms <= ? ORDER BY delete_ms, id LIMIT ?)",
+        "DELETE FROM outrigger_messages WHERE workflow IN \
+         (SELECT id FROM outrigger_workflows WHERE delete_ms <= ? ORDER BY delete_ms, id LIMIT ?)",
+        "DELETE FROM outrigger_workflows WHERE id IN \
+         (SELECT id FROM outrigger_workflows WHERE delete_ms <= ? ORDER BY delete_ms, id LIMIT ?)",
+    ] {
+        sql.change(delete, params![time_ms.cast_signed(), DELETED_PER_ENTRY])?;
+    }
+    Ok(())
+}
