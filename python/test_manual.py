@@ -32,7 +32,7 @@ def test_cinema_of_the_tutorial_passes_its_test(tmp_path: Path) -> None:
 
 def test_backfill_of_the_manual_goes_in_slices_and_misses_no_row() -> None:
     example = ROOT / "examples/backfill.py"
-    assert blocks("docs/time.md", "python")[-1] in example.read_text()
+    assert blocks("docs/time.md", "python")[1] in example.read_text()
     program = runpy.run_path(str(example))
     with Sandbox(program["app"]) as users:
         connection = users.connect()

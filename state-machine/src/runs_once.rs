@@ -10,6 +10,9 @@ use tokio::sync::watch;
 
 use crate::machine::{Entry, MachineError, Position};
 
+/// Why an effect was given up that its workflow no longer wants.
+pub(crate) const WITHDRAWN: &str = "its workflow has cancelled it";
+
 /// A state machine whose program runs an entry once, on the leader. All copies repeat what it wrote.
 pub trait RunsOnce {
     /// Runs the entries that follow the last applied one, until `budget` is used up. Commits nothing.

@@ -18,8 +18,7 @@ use protocol::machine::failure::one_line;
 use super::Host;
 use crate::any_machine::AnyMachine;
 use crate::machine::{Machine, MachineError};
-use crate::runs_once::RunsOnce;
-use crate::tables::WITHDRAWN;
+use crate::runs_once::{RunsOnce, WITHDRAWN};
 
 /// Number of ended attempts that are kept after raft has stopped asking for them. Each place of a name with a pace adds one.
 const KEPT_ATTEMPTS: usize = 4 * MAX_RUNNING_EFFECTS;

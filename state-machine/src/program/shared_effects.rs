@@ -59,7 +59,7 @@ pub(crate) struct Job {
 enum News {
     Job(Box<Job>),
     /// From the process with this number. An error is its last news.
-    Heard(u64, Result<Box<Answer>, String>),
+    Heard(u64, Result<Box<Answer>, ProgramError>),
     Stop,
 }
 
@@ -233,8 +233,8 @@ impl<L: Launcher> Crew<L> {
         let (number, news) = (self.started, self.news.clone());
         let answers = with_process(&program, |process, _| Ok(process.take_answers()))?;
         spawn("effect-answers", move || {
-            let closed = || Err("it has closed its standard output".to_owned());
-            let all = answers.map(|it| it.map(Box::new).map_err(|why| why.to_string()));
+            let closed = || Err(ProgramError::Closed("standard output"));
+            let all = answers.map(|it| it.map(Box::new));
             for heard in all.chain(std::iter::once_with(closed)) {
                 let is_last = heard.is_err();
                 if news.send(News::Heard(number, heard)).is_err() || is_last {
@@ -254,7 +254,7 @@ impl<L: Launcher> Crew<L> {
         Ok(())
     }
 
-    fn hear(&mut self, number: u64, heard: Result<Box<Answer>, String>) {
+    fn hear(&mut self, number: u64, heard: Result<Box<Answer>, ProgramError>) {
         let Some(at) = self.workers.iter().position(|it| it.number == number) else { return };
         let worker = &mut self.workers[at];
         let why = match heard {
@@ -271,7 +271,7 @@ impl<L: Launcher> Crew<L> {
             Err(why) => with_process(&worker.program, |process, _| Ok(process.why_ended()))
                 .ok()
                 .flatten()
-                .unwrap_or(why),
+                .unwrap_or_else(|| why.to_string()),
         };
         self.end(at, &format!("in an effect: {why}"));
     }

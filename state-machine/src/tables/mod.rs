@@ -113,7 +113,6 @@ pub(crate) use self::run::{
 };
 use self::sql::{Sql, failure};
 use self::syncs::Syncer;
-pub(crate) use self::workflows::WITHDRAWN;
 pub use self::workflows::note_trial;
 pub use self::writes::describe_writes;
 use crate::files::{create_directory, sync_directory};

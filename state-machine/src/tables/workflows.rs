@@ -36,8 +36,6 @@ use super::Tables;
 use super::sql::Sql;
 use super::work::number_at;
 
-/// Why an effect was given up that its workflow no longer wants.
-pub(crate) const WITHDRAWN: &str = "its workflow has cancelled it";
 pub(super) const NEEDS_LEVEL: &str =
     "workflows need level 12: upgrade all nodes, and release the level if you hold it";
 pub(super) const ASKS_NOTHING: &str =

@@ -16,7 +16,8 @@ use crate::program::performer::{NO_TRY, no_performer};
 use crate::program::processes::spawn;
 use crate::program::shared_effects::{Job, SharedEffects};
 use crate::program::{Instance, Launcher};
-use crate::tables::{Tables, WITHDRAWN};
+use crate::runs_once::WITHDRAWN;
+use crate::tables::Tables;
 
 /// Counts beyond twice the waiting effects, before those of ended effects are forgotten.
 const SPARE_COUNTS: u64 = 64;

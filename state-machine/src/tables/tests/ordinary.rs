@@ -217,11 +217,12 @@ fn savepoint_undoes_rows_timers_and_effects_and_leaves_no_write() {
         "RELEASE run",
         "SELECT group_concat(v) FROM t",
     ]);
-    let ran = run(&mut pair.leader, &[asks]);
-    let writes = describe_writes(&ran.runs[0].writes).unwrap();
+    // The first entry also has the writes that prepare the tables.
+    let ran = run(&mut pair.leader, &[json!([]), asks]);
+    let writes = describe_writes(&ran.runs[1].writes).unwrap();
     assert_eq!(writes["statements"].as_array().unwrap().len(), 2, "{writes}");
     commit_on_all([&mut pair.leader, &mut pair.copy], &ran);
-    assert_eq!(results(&ran), [r#"[["1,3"]]"#]);
+    assert_eq!(results(&ran)[1], r#"[["1,3"]]"#);
     let agenda = pair.leader.tables.agenda();
     assert_eq!((agenda.effects, agenda.wake_at_ms), (0, None));
 }

@@ -48,6 +48,11 @@ fn leader() -> Node {
 }
 
 fn run_event(node: &mut Node, rules: &dyn Rules, event: &Event) -> Ran {
+    run_entry(node, rules, Entry::with_event(event, 0))
+}
+
+fn run_entry(node: &mut Node, rules: &dyn Rules, mut entry: Entry) -> Ran {
+    entry.header.time_ms = node.time_ms;
     let terms = Terms {
         rules,
         given_up: &[],
@@ -55,7 +60,7 @@ fn run_event(node: &mut Node, rules: &dyn Rules, event: &Event) -> Ran {
         free_bytes: None,
         elapsed: &Duration::default,
     };
-    run_once(&mut node.tables, terms, &[Entry::with_event(event, node.time_ms)]).unwrap().0
+    run_once(&mut node.tables, terms, &[entry]).unwrap().0
 }
 
 fn start(id: &str, waits: &[Value]) -> Value {
@@ -157,7 +162,7 @@ fn effect_of_a_timer_has_the_same_id_after_a_restore_and_that_of_another_custome
     old.run(json!([renewal(1), renewal(2)]));
     let directory = tempfile::tempdir().unwrap();
     let tables = Tables::open(directory.path(), 8 << 96, Duration::from_mins(1)).unwrap();
-    let mut new = Node { tables, time_ms: NOON_MS + 1000, directory };
+    let mut new = Node { tables, time_ms: NOON_MS + 1, directory };
     new.tables.serve(declaration(&[SCHEMA])).unwrap();
     new.restore(&bytes(old.tables.snapshot())).unwrap();
     new.run(json!([{"cancel": "1-0"}]));
@@ -178,7 +183,11 @@ fn effect_of_a_timer_has_the_same_id_after_a_restore_and_that_of_another_custome
 #[test]
 fn backlog_refuses_no_command() {
     let (mut leader, mut copy) = (leader(), copy());
-    let ran = run(&mut leader, &[json!(vec![json!({"effect": "mail"}); MAX_WAITING_EFFECTS + 1])]);
+    let ran = run_entry(
+        &mut leader,
+        &Script,
+        Entry::with_command(call(json!(vec![json!({"effect": "mail"}); MAX_WAITING_EFFECTS + 1]))),
+    );
     commit_on_all([&mut leader, &mut copy], &ran);
     assert_eq!(waiting_effects(&copy).len(), MAX_WAITING_EFFECTS + 1);
 }

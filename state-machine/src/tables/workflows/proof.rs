@@ -164,49 +164,47 @@ impl Tables {
             };
             proof.after = after;
             if let Some(workflow) = Workflow::running(&self.sql, &proof.after.1)? {
-                self.replay(rules, &workflow, proof)?;
+                replay(self, rules, &workflow, proof)?;
             }
         }
         Ok(())
     }
+}
 
-    fn replay(
-        &self,
-        rules: &dyn Rules,
-        workflow: &Workflow,
-        proof: &mut Proof,
-    ) -> Result<(), Unproven> {
-        let Workflow { id, name, args, .. } = workflow;
-        let run = Run {
-            kind: Kind::Workflow,
-            name,
-            args,
-            index: self.applied.index,
-            time_ms: self.time_ms,
-            caller: None,
-            work: Some(id),
-            outcome: None,
-            level: Some(protocol::internal::WORKFLOWS_LEVEL.max(self.level)),
-            workflow: Some(workflow),
-            cause: None,
-        };
-        let end = rules
-            .run(&run, Instant::now() + self.limit, &mut |_| error_reply("SqlError", ASKS_NOTHING));
-        proof.count += 1;
-        match workflow.judge(end.map_err(|broken| Unproven::Program(id.clone(), broken))?) {
-            Ok((_, changes)) => {
-                for (change, is_new) in changes {
-                    *proof.old_ways.entry(name.clone()).or_default().entry(change).or_default() +=
-                        u64::from(!is_new);
-                }
-            }
-            Err(unfit) => {
-                proof.unfit += 1;
-                proof
-                    .first_unfit
-                    .get_or_insert_with(|| (format!("{id} ({name})"), unfit.to_string()));
+fn replay(
+    tables: &Tables,
+    rules: &dyn Rules,
+    workflow: &Workflow,
+    proof: &mut Proof,
+) -> Result<(), Unproven> {
+    let Workflow { id, name, args, .. } = workflow;
+    let run = Run {
+        kind: Kind::Workflow,
+        name,
+        args,
+        index: tables.applied.index,
+        time_ms: tables.time_ms,
+        caller: None,
+        work: Some(id),
+        outcome: None,
+        level: Some(protocol::internal::WORKFLOWS_LEVEL.max(tables.level)),
+        workflow: Some(workflow),
+        cause: None,
+    };
+    let end = rules
+        .run(&run, Instant::now() + tables.limit, &mut |_| error_reply("SqlError", ASKS_NOTHING));
+    proof.count += 1;
+    match workflow.judge(end.map_err(|broken| Unproven::Program(id.clone(), broken))?) {
+        Ok((_, changes)) => {
+            for (change, is_new) in changes {
+                *proof.old_ways.entry(name.clone()).or_default().entry(change).or_default() +=
+                    u64::from(!is_new);
             }
         }
-        Ok(())
+        Err(unfit) => {
+            proof.unfit += 1;
+            proof.first_unfit.get_or_insert_with(|| (format!("{id} ({name})"), unfit.to_string()));
+        }
     }
+    Ok(())
 }
