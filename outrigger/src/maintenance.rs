@@ -147,7 +147,12 @@ impl Upgrade {
             Some(change) if change.needs_switch() || self.recompute && change.is_any_down() => {
                 return self.switch(found, &change).await;
             }
-            Some(change) => print(&unchanged(change.old)),
+            Some(change) => {
+                print(&unchanged(change.old));
+                if self.dry_run {
+                    proof::show_old_ways(&found.description, &change).await;
+                }
+            }
             None if self.dry_run => {
                 print("No running node here keeps versions of a program. Nothing is compared.\n");
             }

@@ -95,6 +95,8 @@ impl Readiness {
             }
             if status.is_leader() {
                 leader.clone_from(&node.name);
+                // A new leader does not know yet that the entries of its last run are committed.
+                commit_index = commit_index.max(status.last_index);
             }
             applied_index = applied_index.min(status.applied_index);
             commit_index = commit_index.max(status.commit_index);

@@ -230,7 +230,7 @@ class Deliveries(Caller):
         self.operate("upgrade")
         self.expect_version("late-swap")
         self.operate('workflows send order/1 Arrived {"at":"door"}', "is parked", "workflows retry")
-        self.operate("workflows retry order/1", "is failed", "step 4", code=1)
+        self.operate("workflows retry order/1", "has failed again", "step 4", code=1)
         self.run.say("a parked workflow lets an upgrade pass")
 
     def force(self) -> None:
@@ -238,7 +238,8 @@ class Deliveries(Caller):
         self.save_program("early-swap")
         self.operate("upgrade --force", "do not fit")
         self.expect_version("early-swap")
-        self.operate("workflows send order/2 Paid", "is failed")
+        self.operate("workflows send order/2 Paid", "nothing was sent", code=1)
+        self.pay(2)
         self.operate("workflows send order/3 Paid", "is parked")
         self.await_order(2, "failed", WAITING)
         expect("the failed workflows", self.listed("--state failed"), ["order/1", "order/2"])
@@ -272,6 +273,7 @@ class Deliveries(Caller):
         if most_s is not None and longest_s > most_s:
             fail(f"a write has waited for more than {most_s} s")
         self.expect_version("new-step")
+        self.operate("upgrade --dry-run", f"{old} workflows still take the old way")
 
     def listed(self, flags: str) -> list[str]:
         return sorted(it["id"] for it in self.read(f"workflows {flags}")["workflows"])
@@ -281,7 +283,7 @@ class Deliveries(Caller):
         self.await_order(4, "cancelled", f"{WAITING} release")
         self.operate("workflows drop order/5", "is dropped")
         self.await_order(5, "dropped", WAITING)
-        self.operate('workflows send order/6 Arrived {"at":"early"}')
+        self.operate('workflows send order/6 Arrived {"at":"early"}', "does not wait for that name")
         self.operate("workflows show order/6", "call reserve", "receive Paid", "waits until", "UNREAD MESSAGE", "early")
         self.operate("workflows send order/6 Paid", "is done")
         expect("the result", self.read("workflows show order/6")["result"], '"early"')
@@ -291,6 +293,9 @@ class Deliveries(Caller):
                 self.operate(f"workflows {action.format('order/4')}", "has ended", code=1)
         self.operate("workflows retry order/7", "neither failed nor been parked", code=1)
         self.operate("workflows send order/7 Paid {", "no JSON", code=1)
+        self.operate("workflows send order/9 Paid")
+        self.operate('workflows send order/9 Arrived {"typo":"door"}', "nothing was sent", "`at`", code=1)
+        self.operate('workflows send order/9 Arrived {"at":"door"}', "is done")
 
     def change_timers(self) -> None:
         timeout = self.read("workflows show order/7")["steps"][-1]["timer"]

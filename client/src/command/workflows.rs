@@ -190,6 +190,7 @@ impl Workflows {
             action == edits::Action::Retry,
             !matches!(action, edits::Action::Park | edits::Action::Drop),
         );
+        let is_cancellation = action == edits::Action::Cancel;
         let after = edit(client, &Edit::Workflow { id: id.clone(), action }).await?;
         let (state, error) =
             (after["state"].as_str().unwrap_or("deleted"), after["error"].as_str());
@@ -197,13 +198,21 @@ impl Workflows {
         let mut text = match state {
             "failed" if is_retry => format!("The workflow {id} has failed again"),
             "failed" => format!("That is done, but the workflow {id} has failed"),
+            "running" if is_cancellation => {
+                format!("Success! The workflow {id} was told to cancel, and has not ended yet")
+            }
+            "running" if after["is_unread"] == true => {
+                format!(
+                    "The message is kept, but the workflow {id} does not wait for that name now; see `outrigger workflows show`"
+                )
+            }
             _ => format!("Success! The workflow {id} is {state}"),
         };
         if let Some(error) = error {
             let _ = write!(text, ": {}", cell(error, usize::MAX));
         }
         if needs_function && !is_retry && ["failed", "parked"].contains(&state) {
-            text.push_str("\nIts function learns of this after `outrigger workflows retry`");
+            text.push_str("\nIt goes on only after `outrigger workflows retry`, or if it has failed, with the next version");
         }
         Ok(Report::new(text, after).with_exit_code(has_failed.into()))
     }

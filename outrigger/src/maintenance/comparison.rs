@@ -208,6 +208,14 @@ async fn try_each_alone(
     proven.and(comparison.objection().map_or(Ok(()), Err))
 }
 
+/// Starts the new version with the present data.
+pub(super) async fn load_present(cluster: &Description, change: &Change) -> Option<Trial> {
+    let (node, history) = read(change).await.ok()?;
+    state_machine::check_room(&node.description.directory, COPIES_OF_TABLES).ok()?;
+    let now = save(cluster, change, node, history.end).await.ok()??;
+    load(node, change.new, &now, now.state().ok()?).await.ok()
+}
+
 fn has_tables(node: &Node) -> bool {
     state_machine::bytes_of_tables(&node.description.directory).is_some()
 }

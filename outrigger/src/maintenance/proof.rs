@@ -10,11 +10,13 @@ use raft_client::{Client, Error};
 use serde_json::json;
 use state_machine::internal::note_trial;
 
+use super::comparison;
 use super::history::History;
 use super::nodes::Change;
 use super::objection::Objection;
 use super::trial::Trial;
 use crate::commands::print;
+use crate::control::Description;
 
 const ADVICE: &str = "Keep the old way for the workflows that have passed this place:
 
@@ -23,7 +25,7 @@ const ADVICE: &str = "Keep the old way for the workflows that have passed this p
     else:
         …the old steps…
 
-Or let a workflow rest with `outrigger workflows park ID`. With `upgrade --force`, those that do not fit fail when they wake, and are kept.";
+If you have deleted such an `if`, it is still needed. Or let a workflow rest with `outrigger workflows park ID`. With `upgrade --force`, those that do not fit fail when they wake, and are kept.";
 
 /// Prints what the proof has found. The trial has the state at the start of `history`, and has applied nothing since.
 pub(super) async fn run(
@@ -38,7 +40,7 @@ pub(super) async fn run(
     let verdict = match trial.prove().await {
         Ok(Proof { count, unfit, first_unfit: Some((workflow, why)), .. }) => {
             Err(Objection::Workflows(format!(
-                "{unfit} of {count} waiting workflows do not fit the new version.\n  {workflow}: {why}\n{ADVICE}"
+                "{unfit} of {count} waiting workflows do not fit the new version. The first of them:\n  {workflow}: {why}\n{ADVICE}"
             )))
         }
         Ok(proof) => {
@@ -65,12 +67,32 @@ pub(super) async fn run(
     verdict
 }
 
-fn describe(Proof { count, old_ways, .. }: &Proof) -> String {
-    let mut text = match count {
+/// Prints which changes of the cluster's own version are still needed. It says nothing if it cannot find that out.
+pub(super) async fn show_old_ways(cluster: &Description, change: &Change) {
+    let query =
+        format!("{SQL_QUERY} {}", json!({ "sql": "SELECT 1 FROM outrigger_workflows LIMIT 1" }));
+    let answer = Client::new(cluster.client_options()).query(query.into()).await;
+    if answer.is_ok_and(|it| {
+        serde_json::from_slice::<serde_json::Value>(&it.result)
+            .is_ok_and(|it| it["rows"] != json!([]))
+    }) && let Some(trial) = Box::pin(comparison::load_present(cluster, change)).await
+    {
+        print(&trial.prove().await.map(|it| describe_old_ways(&it)).unwrap_or_default());
+        trial.end().await;
+    }
+}
+
+fn describe(proof @ Proof { count, .. }: &Proof) -> String {
+    let text = match count {
         0 => String::new(),
         1 => "The waiting workflow reaches the same wait with the new version.\n".to_owned(),
         _ => format!("All {count} waiting workflows reach the same wait with the new version.\n"),
     };
+    text + &describe_old_ways(proof)
+}
+
+fn describe_old_ways(Proof { old_ways, .. }: &Proof) -> String {
+    let mut text = String::new();
     for (name, changes) in old_ways {
         for (change, count) in changes {
             let verdict = match count {

@@ -39,7 +39,7 @@ pub enum Edit {
         /// The first and the last row of the idempotency keys that are left. `None` begins with all keys.
         rest: Option<(i64, i64)>,
     },
-    /// Acts on a workflow. The result has its `state` and its `error` afterwards.
+    /// Acts on a workflow. The result has its `state` and its `error` afterwards, and whether a message `is_unread`.
     Workflow {
         /// Of the workflow.
         id: String,

@@ -10,7 +10,7 @@ use super::{Manner, Plans, Step};
 use crate::machine::{CommandResult, Position};
 use crate::tables::sql::Failure;
 use crate::tables::work;
-use crate::tables::workflows::{self, State};
+use crate::tables::workflows::{self, State, Workflow};
 
 fn refused(detail: impl Into<String>) -> CommandResult {
     Refusal::new("Refused", detail).into_result()
@@ -28,7 +28,7 @@ impl<M: Manner> Step<'_, M> {
             )));
         };
         let keep_ms = workflows::keep_ms(self.tables, &name);
-        let mut agent = self.agent();
+        let (mut agent, mut is_unread) = (self.agent(), false);
         match (action, state) {
             (_, State::Ended) => return Ok(refused(format!("the workflow {id} has ended"))),
             (Action::Retry, State::Running) => {
@@ -50,7 +50,18 @@ impl<M: Manner> Step<'_, M> {
                 let Ok(message) = serde_json::from_str::<&RawValue>(message) else {
                     return Ok(refused("the message is no JSON"));
                 };
-                match agent.send(id, name, message) {
+                // A message stays in the journal for ever, and no type has checked that of an operator.
+                let tried = Workflow::running(agent.sql, id)?
+                    .and_then(|it| it.with_message(name, message, agent.time_ms));
+                if let Some(workflow) = &tried
+                    && let Err(unfit) = workflow.judge(self.replay(workflow)?)
+                {
+                    return Ok(refused(format!(
+                        "nothing was sent, because the workflow {id} would fail with this message: {unfit}"
+                    )));
+                }
+                is_unread = tried.is_none();
+                match self.agent().send(id, name, message) {
                     Ok(()) | Err(Failure::TimeIsOver) => {}
                     Err(Failure::Rejected { detail, .. }) => return Ok(refused(detail)),
                     Err(Failure::Machine(error)) => return Err(error.into()),
@@ -63,7 +74,9 @@ impl<M: Manner> Step<'_, M> {
         let after: serde_json::Value =
             after.and_then(|it| serde_json::from_str(&it).ok()).unwrap_or_default();
         Ok(CommandResult::Done(
-            json!({ "state": after["state"], "error": after["error"] }).to_string().into(),
+            json!({ "state": after["state"], "error": after["error"], "is_unread": is_unread })
+                .to_string()
+                .into(),
         ))
     }
 

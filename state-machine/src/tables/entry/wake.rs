@@ -155,7 +155,7 @@ impl<M: Manner> Step<'_, M> {
         Ok(None)
     }
 
-    fn replay(&mut self, workflow: &Workflow) -> Result<End, M::Stop> {
+    pub(super) fn replay(&mut self, workflow: &Workflow) -> Result<End, M::Stop> {
         let work = format!("{}, before step {}", workflow.id, workflow.next_number());
         let run = self.new_run(Kind::Workflow, &workflow.name, &workflow.args);
         self.run(&Run { work: Some(&work), workflow: Some(workflow), ..run })

@@ -81,9 +81,16 @@ impl Agent<'_> {
             return Err(rejected(INVALID_VALUE, detail));
         }
         let is_new = self.start(id, (name, args), cause, None).map_err(Failure::Machine)?;
-        is_new
-            .then_some(())
-            .ok_or_else(|| rejected("WorkflowExists", format!("there is already a workflow {id}")))
+        if is_new {
+            return Ok(());
+        }
+        let detail = match state(self.sql, id).map_err(Failure::Machine)? {
+            Some((State::Ended, _)) => format!(
+                "there is already a workflow {id}. It has ended, but its id is taken as long as it is kept"
+            ),
+            Some(_) | None => format!("there is already a workflow {id}"),
+        };
+        Err(rejected("WorkflowExists", detail))
     }
 
     pub(crate) fn send(&mut self, id: &str, name: &str, message: &RawValue) -> Result<(), Failure> {

@@ -151,6 +151,29 @@ impl Workflow {
         Ok(Some(it))
     }
 
+    /// Returns the workflow as this message would leave it, if a step waits for the message. No row changes.
+    pub(crate) fn with_message(
+        mut self,
+        name: &str,
+        message: &RawValue,
+        time_ms: u64,
+    ) -> Option<Self> {
+        let wait = self.waits.last_mut()?;
+        let step = wait
+            .steps
+            .iter_mut()
+            .find(|it| it.kind == Kind::Receive && it.name == name && it.is_wanted())?;
+        (step.ended_ms, step.value) =
+            (Some(time_ms), RawValue::from_string(message.get().replace(['\n', '\r'], "")).ok());
+        for loser in wait.steps.iter_mut().filter(|it| wait.first && it.ended_ms.is_none()) {
+            let refused = Refused { kind: "Cancelled".to_owned(), detail: String::new() };
+            (loser.ended_ms, loser.withdrawn, loser.refused) =
+                (Some(time_ms), Some(LOST.to_owned()), Some(refused));
+        }
+        wait.sum_up();
+        Some(self)
+    }
+
     pub(crate) fn open_wait(&self) -> Option<&Wait> {
         self.waits.last().filter(|it| it.ended_ms.is_none())
     }
