@@ -239,7 +239,9 @@ class Deliveries(Caller):
         self.operate("upgrade --force", "do not fit")
         self.expect_version("early-swap")
         self.operate("workflows send order/2 Paid", "nothing was sent", code=1)
-        self.pay(2)
+        self.operate("workflows park order/2")
+        self.operate("workflows send order/2 Paid", "is parked")
+        self.operate("workflows retry order/2", "step 1", code=1)
         self.operate("workflows send order/3 Paid", "is parked")
         self.await_order(2, "failed", WAITING)
         expect("the failed workflows", self.listed("--state failed"), ["order/1", "order/2"])
@@ -251,6 +253,7 @@ class Deliveries(Caller):
         self.operate("upgrade")
         self.await_order(1, "done", PAID)
         self.await_order(2, "running", PAID)
+        self.operate('workflows send order/2 Arrived {"typo":"door"}', "nothing was sent", "`at`", code=1)
         self.deliver(2)
         self.await_order(3, "parked", WAITING)
         self.operate("workflows retry order/3", "is running")
@@ -293,9 +296,6 @@ class Deliveries(Caller):
                 self.operate(f"workflows {action.format('order/4')}", "has ended", code=1)
         self.operate("workflows retry order/7", "neither failed nor been parked", code=1)
         self.operate("workflows send order/7 Paid {", "no JSON", code=1)
-        self.operate("workflows send order/9 Paid")
-        self.operate('workflows send order/9 Arrived {"typo":"door"}', "nothing was sent", "`at`", code=1)
-        self.operate('workflows send order/9 Arrived {"at":"door"}', "is done")
 
     def change_timers(self) -> None:
         timeout = self.read("workflows show order/7")["steps"][-1]["timer"]
