@@ -1,4 +1,4 @@
-//! The command `workflows`. It reads the node's own tables with SQL, and changes them with [edits](protocol::internal::edits).
+//! The command `workflows`. It reads the node's own tables with SQL, and changes them with [`edits`].
 
 use std::fmt::Write;
 
