@@ -210,12 +210,19 @@ impl ClientServer {
             let command = request.command.clone();
             Box::pin(async move { machine.validate(command).await }).await?;
         }
+        // A new cluster takes no event in the round in which results begin. Nobody else would send it again.
+        let patience = due.min(Instant::now() + 2 * self.shared.election_timeout);
         loop {
             let left = due.saturating_duration_since(Instant::now());
             let outcome = match self.propose(left, kind, request.clone()) {
                 Ok(outcome) => outcome.await.map_err(|_gone| stopping())?,
                 Err(refused) => Err(refused),
             };
+            let is_early = kind == Kind::Event && matches!(outcome, Err(StageError::NotReady));
+            if is_early && Instant::now() < patience {
+                sleep(self.shared.tick).await;
+                continue;
+            }
             let is_full = matches!(outcome, Err(StageError::Final(SubmitError::Busy)));
             if !(is_full && kind == Kind::Apply && self.waits_for_room(due).await) {
                 return outcome;
