@@ -8,8 +8,14 @@ use crate::consensus::{Index, LogId, NodeId, Term};
 use crate::session::CommandId;
 use crate::sorted_queue::SortedQueue;
 
-/// Reason why a committed entry has no result, if the cause is not known.
-pub(super) const NO_RESPONSE: &str = "the state machine does not respond";
+/// Returns why a caller gets no result, if the cause is not known. A state machine that works may only be slow.
+pub(super) fn no_response(is_broken: bool) -> &'static str {
+    if is_broken {
+        "the state machine does not respond"
+    } else {
+        "the state machine has not finished within the timeout of the request"
+    }
+}
 
 /// A caller that waits.
 #[derive(Debug)]
@@ -88,7 +94,7 @@ impl Pending {
             .take_if(|place, waiting| waiting.expires <= now || no_results && is_committed(place));
         for (place, waiting) in expired {
             let error = if is_committed(place) {
-                let reason = NO_RESPONSE.to_owned();
+                let reason = no_response(no_results).to_owned();
                 SubmitError::CommittedNotApplied { index: place.0.0, reason, is_stuck: false }
             } else {
                 SubmitError::Unknown { reason: "not committed in time".to_owned() }
@@ -187,7 +193,7 @@ mod tests {
             committed_answer.try_recv().unwrap(),
             Err(SubmitError::CommittedNotApplied {
                 index: 1,
-                reason: NO_RESPONSE.to_owned(),
+                reason: no_response(false).to_owned(),
                 is_stuck: false
             }
             .into())
@@ -203,7 +209,7 @@ mod tests {
         pending.insert(id(1, 1), committed);
         pending.insert(id(2, 1), open);
         pending.expire(3, true, |id| id.index == Index(1));
-        let reason = NO_RESPONSE.to_owned();
+        let reason = no_response(true).to_owned();
         let expected = SubmitError::CommittedNotApplied { index: 1, reason, is_stuck: false };
         assert_eq!(committed_answer.try_recv().unwrap(), Err(expected.into()));
         assert!(open_answer.try_recv().is_err());

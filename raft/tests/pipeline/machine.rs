@@ -56,6 +56,20 @@ fn long_query_does_not_mark_machine_broken() {
     );
 }
 
+/// Regression: its caller was told that the state machine does not respond.
+#[test]
+fn query_that_outlasts_its_caller_is_called_slow() {
+    let mut world = World::attached();
+    pass(&mut world, 0, 10);
+    let mut long = read_at(&mut world, 0);
+    for now in (10..10 + 2 * TIMEOUT_TICKS).step_by(25) {
+        pass(&mut world, now, now + 25);
+        world.machine(MachineEvent::Alive);
+    }
+    let reason = "the state machine has not finished within the timeout of the request".to_owned();
+    assert_eq!(long.try_recv().unwrap(), Err(Final(QueryError::Unavailable { reason })));
+}
+
 #[test]
 fn hanging_command_marks_responsive_machine_broken() {
     let mut world = World::attached();

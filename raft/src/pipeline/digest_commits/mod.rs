@@ -60,7 +60,7 @@ use self::stall::Unanswered;
 use self::switch::Switching;
 use super::HOUSEKEEPING_TICKS;
 use super::levels::Levels;
-use super::pending::{NO_RESPONSE, Waiting};
+use super::pending::{Waiting, no_response};
 use crate::checks::Checks;
 use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload, Term};
@@ -692,7 +692,7 @@ impl DigestCommits {
         let unfit = unfit.or_else(|| self.once.lacks_program.clone());
         match (self.is_attached(), self.checks.broken_entry.reason(&self.view()).or(unfit)) {
             (true, Some(reason)) => reason,
-            (true, None) => Arc::from(NO_RESPONSE),
+            (true, None) => Arc::from(no_response(self.health.is_broken())),
             (false, _) => Arc::clone(&self.reason),
         }
     }
