@@ -1,7 +1,8 @@
 //! Collects the commands that arrive while the leader writes its log, or while its program runs a batch.
 //!
-//! They must wait for the next write anyway, or for the commit of that batch's result, and no caller is answered
-//! before that. Together, they cost one message to each peer, one sync there, and one call of the state machine.
+//! They must wait for the next write anyway, and the program runs none of them before the result of its batch is committed.
+//! Only a request that needs no run, such as the opening of a session, is delayed by that, for at most [`RUN_TICKS`].
+//! Together, they cost one message to each peer, one sync there, and one call of the state machine.
 
 use crate::pipeline::digest_entries::ahead::Ahead;
 use crate::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
