@@ -8,6 +8,8 @@ use crate::consensus::{Index, LogId, NodeId, Term};
 use crate::session::CommandId;
 use crate::sorted_queue::SortedQueue;
 
+pub(super) const LEADERSHIP_MOVED: &str = "the leadership has moved";
+
 /// Returns why a caller gets no result, if the cause is not known. A state machine that works may only be slow.
 pub(super) fn no_response(is_broken: bool) -> &'static str {
     if is_broken {
@@ -88,13 +90,26 @@ impl Pending {
     /// committed. `no_results` means that the state machine does not respond. Then the callers of
     /// committed entries get an error at once.
     pub fn expire(&mut self, now: u64, no_results: bool, committed: impl Fn(LogId) -> bool) {
-        let is_committed = |(index, term): (Index, Term)| committed(LogId::new(term, index));
-        let expired = self
-            .by_place
-            .take_if(|place, waiting| waiting.expires <= now || no_results && is_committed(place));
-        for (place, waiting) in expired {
-            let error = if is_committed(place) {
-                let reason = no_response(no_results).to_owned();
+        let is_over = |id, waiting: &Waiting| waiting.expires <= now || no_results && committed(id);
+        self.fail(is_over, &committed, no_response(no_results));
+    }
+
+    /// Tells all callers to ask the next leader.
+    pub(super) fn give_up(&mut self, commit_index: Index) {
+        self.fail(|_, _| true, |id| id.index <= commit_index, LEADERSHIP_MOVED);
+    }
+
+    /// `reason` says why a committed entry has no result.
+    fn fail(
+        &mut self,
+        which: impl Fn(LogId, &Waiting) -> bool,
+        committed: impl Fn(LogId) -> bool,
+        reason: &str,
+    ) {
+        let id = |(index, term): (Index, Term)| LogId::new(term, index);
+        for (place, waiting) in self.by_place.take_if(|place, waiting| which(id(place), waiting)) {
+            let error = if committed(id(place)) {
+                let reason = reason.to_owned();
                 SubmitError::CommittedNotApplied { index: place.0.0, reason, is_stuck: false }
             } else {
                 SubmitError::Unknown { reason: "not committed in time".to_owned() }
@@ -199,6 +214,23 @@ mod tests {
             .into())
         );
         assert!(late_answer.try_recv().is_err());
+    }
+
+    #[test]
+    fn handover_answers_all_callers_and_does_not_blame_the_machine() {
+        let mut pending = Pending::default();
+        let (committed, mut committed_answer) = waiting(9);
+        let (open, mut open_answer) = waiting(9);
+        pending.insert(id(1, 1), committed);
+        pending.insert(id(2, 1), open);
+        pending.give_up(Index(1));
+        let reason = "the leadership has moved".to_owned();
+        let expected = SubmitError::CommittedNotApplied { index: 1, reason, is_stuck: false };
+        assert_eq!(committed_answer.try_recv().unwrap(), Err(expected.into()));
+        assert!(matches!(
+            open_answer.try_recv().unwrap(),
+            Err(StageError::Final(SubmitError::Unknown { .. }))
+        ));
     }
 
     #[test]

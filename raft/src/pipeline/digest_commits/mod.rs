@@ -60,7 +60,7 @@ use self::stall::Unanswered;
 use self::switch::Switching;
 use super::HOUSEKEEPING_TICKS;
 use super::levels::Levels;
-use super::pending::{Waiting, no_response};
+use super::pending::{LEADERSHIP_MOVED, Waiting, no_response};
 use crate::checks::Checks;
 use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload, Term};
@@ -466,7 +466,7 @@ impl DigestCommits {
 
     /// Tells all callers that wait for a result to ask again.
     pub(super) fn give_up_callers(&mut self) {
-        self.callers.give_up("the leadership has moved", false, |_| true);
+        self.callers.give_up(LEADERSHIP_MOVED, false, |_| true);
     }
 
     /// Last entry that the state machine has applied.

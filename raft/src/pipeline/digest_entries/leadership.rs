@@ -187,8 +187,7 @@ impl DigestEntries {
         self.handover.next = None;
         if leads && awaits_results {
             // No mark would cover their results. The next leader answers their retries.
-            let raft = core(self.raft.as_ref());
-            self.pending.expire(u64::MAX, true, |id| id.index <= raft.commit_index());
+            self.pending.give_up(core(self.raft.as_ref()).commit_index());
             self.commits.give_up_callers();
         }
         if leads {
