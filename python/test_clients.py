@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 from decimal import Decimal
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -51,6 +52,14 @@ def test_client_keeps_types_refusals_and_keys(endpoint: str) -> None:
         with pytest.raises(Refused, match="key"):
             client.with_key("a").call(shop.place, "tea", "bob")
         assert client.query(shop.orders, "ann") == [order]
+
+
+def test_answers_of_a_node_need_no_slow_parser(endpoint: str) -> None:
+    with contextlib.closing(AppClient(endpoint)) as client:
+        client.call(shop.restock, "mint", Decimal(1), 1)  # Opens the session.
+        with mock.patch("http.client.HTTPResponse.begin", side_effect=AssertionError):
+            assert client.call(shop.restock, "mint", Decimal(1), 1) == 2
+            assert client.query(shop.orders, "nobody") == []
 
 
 @pytest.mark.parametrize(("times", "warnings"), [("", 1), (', times="rfc3339"', 0)])
