@@ -5023,4 +5023,13 @@ use state_machine::WARNINGS_QUERY as _;
 {fn f(){if let raft::archive::Collected{runs_once:it,..}=v::<&raft::archive::Collected>(){let _:&Option<bool>=it;}}}
 {fn f(){if let raft::archive::Restored{has_all_results:it,..}=v::<&raft::archive::Restored>(){let _:&bool=it;}}}
 {fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::AskOnlyRepeats(v::<raft::pipeline::Reply<Option<bool>>>());}}
+{fn f(){if let protocol::compat::Capabilities{takes_observing_calls:it,..}=v::<&protocol::compat::Capabilities>(){let _:&bool=it;}}}
+{fn f(){let _=protocol::client::operator::Request::Edit{edit:v::<protocol::client::archive::Base64>()};}}
+{fn f(){let _=protocol::client::operator::Request::Functions;}}
+{fn f(){let _=protocol::client::operator::Request::PurgeLog{entry:v::<u64>(),waits_for_archives:v::<bool>()};}}
+{fn f(){let _=protocol::client::operator::Request::PurgeState{entry:v::<u64>()};}}
+{fn f(){let _=protocol::machine::calls::Call::AwaitAttempt(v::<u64>());}}
+{fn f(){let _=protocol::machine::calls::Call::AwaitWrites(v::<u64>());}}
+{fn f(){let _=protocol::machine::calls::Call::Functions(v::<bool>());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::ForgetResults(v::<raft::consensus::Index>(),v::<raft::pipeline::Reply<()>>());}}
 }
