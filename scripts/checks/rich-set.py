@@ -27,7 +27,7 @@ from typing import Any
 
 PROGRAM = Path(__file__).resolve().parents[2] / "outrigger/tests/releases/orders.py"
 # The first level with each feature.
-TABLES, LARGER_VALUES, CALLERS, HISTORY_LIMIT, MONITORS = 4, 5, 6, 7, 8
+TABLES, LARGER_VALUES, CALLERS, HISTORY_LIMIT, MONITORS, WORKFLOWS = 4, 5, 6, 7, 8, 12
 # The offsets of the ports of a node.
 HTTP, ETCD = 3, 5
 ALL_KEYS = {"key": "AA==", "range_end": "AA=="}
@@ -201,6 +201,10 @@ def record_tables(node: Node) -> None:
         args = {"item": part, "remind_after_ms": REMIND_AFTER_S * 1000}
         node.open(HTTP, "POST /v1/call/order", args, **headers).read()
         node.run("sql", "--write", f"INSERT INTO events VALUES ('{part}', 'repaired')")
+        if node.level >= WORKFLOWS:
+            node.open(HTTP, "POST /v1/call/ship", {"item": part}).read()
+            steps = f"SELECT count(*) || ' steps' AS n FROM outrigger_steps WHERE workflow = '{part}'"
+            wait_until("the workflow waits", lambda: "2 steps" in node.run("sql", steps))
 
     shutil.copy(PROGRAM, node.data.parent)
     with node.running("--", "python3", PROGRAM.name):

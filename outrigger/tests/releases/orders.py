@@ -1,6 +1,6 @@
 """The program with tables of the rich sets. Each set has its own copy, so this file may change.
 
-It uses no library, and only what the first release with tables understands.
+It uses no library, so the set needs no package of its release.
 """
 
 import json
@@ -15,8 +15,9 @@ CREATE INDEX events_of_item ON events (item);
 """
 TABLES = {
     "migrations": [{"name": "orders", "sql": MIGRATION}],
-    "commands": {"order": {}, "cancel": {}},
-    "queries": {"events": {}, "note": {}},
+    "commands": {"order": {}, "cancel": {}, "ship": {}, "arrive": {}, "pack": {}},
+    "queries": {"events": {}, "note": {}, "delivery": {}},
+    "workflows": {"deliver": {}},
 }
 TWO_CENTURIES_MS = 200 * 365 * 86_400_000
 
@@ -60,13 +61,43 @@ def note(item: str) -> Any:
     return sql("SELECT note FROM orders WHERE item = ?", item)[0][0]
 
 
+def ship(item: str) -> None:
+    """Leaves a workflow that has ended one step, waits at the next one, and has the message for its last one."""
+    ask(start="deliver", args={"item": item}, id=item)
+    ask(send="Signed", to=item, args="signed")
+
+
+def pack(item: str) -> str:
+    return f"packed {item}"
+
+
+def arrive(item: str) -> None:
+    ask(send="Arrived", to=item, args="arrived")
+
+
+def deliver(item: str) -> Any:
+    """The workflow. It returns the values of its steps."""
+    steps = [{"kind": "call", "name": "pack", "args": {"item": item}},
+             *({"kind": "receive", "name": name, "args": {}} for name in ("Arrived", "Signed"))]
+    waits = request["workflow"]["waits"]
+    values = [it["steps"][0]["value"] for it in waits if "ended_ms" in it]
+    passed = len(values)
+    if passed == len(steps):
+        return {"passed": passed, "result": values}
+    return {"passed": passed, "wait": {"first": False, "steps": [steps[passed]]}, "matches": passed < len(waits)}
+
+
+def delivery(item: str) -> Any:
+    return ask(workflow=item)["value"]["result"]
+
+
 def add_event(item: str) -> None:
     """Stands for all timers and outcomes, and notes that one of them has run."""
     outcome = request.get("outcome") or {}
     sql("INSERT INTO events VALUES (?, ?)", item, " ".join([request["name"], *outcome.values()]))
 
 
-FUNCTIONS: dict[str, Any] = {it.__name__: it for it in (order, cancel, events, note)}
+FUNCTIONS: dict[str, Any] = {it.__name__: it for it in (order, cancel, events, note, ship, pack, arrive, deliver, delivery)}
 
 while line := sys.stdin.buffer.readline():
     request = json.loads(line)

@@ -1,4 +1,4 @@
-//! The rich sets: leases, a history, large values, revocations, timers and effects of each level
+//! The rich sets: leases, a history, large values, revocations, timers, effects and workflows of each level
 //! still work. `scripts/checks/rich-set.py` has written them, and has noted what the release answered.
 //!
 //! Nothing here depends on the date. Leases, tokens and the waiting timers last for a century or more.
@@ -6,6 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use protocol::internal::WORKFLOWS_LEVEL;
 use protocol::level::{CALLERS, KNOWN, Level};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -204,6 +205,9 @@ fn check_tables(set: &RichSet, source: Source) {
         assert!(note == format!("\"{}\"", part.repeat(10_000)), "{note:.500}");
     }
     check_idempotency_keys(&cluster, set.level);
+    if set.level >= WORKFLOWS_LEVEL {
+        check_workflows(&cluster);
+    }
     check_nothing_was_damaged(&cluster);
 }
 
@@ -230,6 +234,20 @@ fn check_waiting_work(cluster: &Cluster) {
         assert_eq!(ask(cluster, 1, "POST /v1/call/cancel", &[], &cancel).body, "true", "{part}");
     }
     cluster.until_told(&["timers"], "Waiting timers: none. Failed work: none");
+}
+
+/// Each workflow has the result of one step in its journal, waits for a message, and has the message after that one.
+fn check_workflows(cluster: &Cluster) {
+    for part in PARTS {
+        let result =
+            || ask(cluster, 1, &format!("GET /v1/query/delivery?item={part}"), &[], "").body;
+        assert_eq!(result(), "null", "{part}");
+        let args = json!({"item": part}).to_string();
+        assert_eq!(ask(cluster, 1, "POST /v1/call/arrive", &[], &args).status, 200, "{part}");
+        wait_until("the workflow has ended", || result() != "null");
+        let values = json!([format!("packed {part}"), "arrived", "signed"]);
+        assert_eq!(serde_json::from_str::<Value>(&result()).unwrap(), values);
+    }
 }
 
 fn check_idempotency_keys(cluster: &Cluster, level: Level) {
@@ -291,7 +309,8 @@ fn slow_moment_of_an_earlier_level_is_read_without_firing_its_timers() {
     if !is_installed("python3") {
         return;
     }
-    let (files, _owner) = RichSet::newest().files();
+    let set = RichSet::all().filter(|set| set.level < KNOWN).max_by_key(|set| set.level).unwrap();
+    let (files, _owner) = set.files();
     let cluster = unpack(&files.join("tables"));
     cluster.control(&["level", "hold"]);
     cluster.start(&["--", "python3", files.join("orders.py").to_str().unwrap()]);
