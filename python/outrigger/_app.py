@@ -193,14 +193,11 @@ class App:
         warnings.simplefilter("ignore", FloatWarning, append=True)  # The node logs them.
         reading, writing = _helper._take_over_process()
         requests, answers = os.fdopen(reading, "rb"), os.fdopen(writing, "wb")
-        effects = run = None
+        effects = None
         while line := _next_line(requests):
             request = read_request(line)
             if request.op == "run":
-                run = self._run(request, requests, answers, report_error)
-                continue
-            if run and request.answers is not None:
-                run.resume(request.answers)
+                self._run(request, requests, answers, report_error)
                 continue
             if request.op == "begin":
                 self._begin(request, effects := effects or ManyEffects(), answers)
@@ -244,10 +241,9 @@ class App:
             tables["flaws"] += _bytecode.flaws(function)
         return tables
 
-    def _run(self, request: Request, requests: IO[bytes], answers: IO[bytes], report: Report) -> Conversation:
+    def _run(self, request: Request, requests: IO[bytes], answers: IO[bytes], report: Report) -> None:
         run = Conversation(request, requests, answers, report)
         run.finish(lambda: self._call(request, run.asks, run.note_time))
-        return run
 
     def _call(self, request: Request, ask: Asks | Callable[[dict[str, Any]], Any],
               note_time: Callable[[], None] = lambda: None) -> bytes:

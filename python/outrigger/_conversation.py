@@ -14,7 +14,7 @@ from ._client import kind_of
 from ._flow import Journal
 from ._helper import Refused
 from ._money import untold
-from ._tables import NotFound, exception_of
+from ._tables import NotFound
 from ._tracebacks import Tracebacks, traceback_of
 from ._types import encode, short_text
 
@@ -43,7 +43,6 @@ class Request(msgspec.Struct):
     workflow: Journal | None = None
     level: int = 0
     lists: bool = False
-    answers: list[Any] | None = None  # To the statements that have travelled with the value of the last run.
     done: Any = None
 
 
@@ -57,8 +56,8 @@ class Conversation:
     def __init__(self, request: Request, requests: IO[bytes], answers: IO[bytes], report: Report) -> None:
         self._request, self._answers, self._report = request, answers, report
         self._pipe = pipe = _Pipe(request.id, requests, answers)
-        self.asks = Asks(pipe.exchange, request.lists, may_wait=request.level >= LEVEL_OF_RESULTS)
-        self._has_read_time, self._value = False, b""
+        self.asks = Asks(pipe.exchange, request.lists)
+        self._has_read_time = False
 
     def note_time(self) -> None:
         self._has_read_time = True
@@ -66,26 +65,15 @@ class Conversation:
     def finish(self, function: Callable[[], bytes]) -> None:
         """Calls the function, and tells the node how it has ended."""
         try:
-            self._value = self.asks.run(function, exception_of)
-            end: dict[str, Any] = {"value": msgspec.Raw(self._value)}
+            end: dict[str, Any] = {"value": msgspec.Raw(function())}
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
             end = self._failed(error)
-        self._pipe.has_ended, self.asks.may_wait = True, False
-        if self.asks.waiting:
-            end["ask"] = self.asks.waiting
+        self._pipe.has_ended = True
         if self._request.kind == "query" and not self._has_read_time and "error" not in end:
             end["timeless"] = True  # The node then repeats a watched query only after a write.
         if untold:
             end["warning"] = untold.pop(0)
         send(self._answers, {"id": self._request.id, **end})
-
-    def resume(self, answers: list[Any]) -> None:
-        """The node replies to a value only if it has not run all statements that have travelled with it."""
-        def rest() -> bytes:
-            self.asks.note(answers)
-            return self._value
-
-        self.finish(rest)
 
     def _failed(self, error: Exception) -> dict[str, Any]:
         request = self._request

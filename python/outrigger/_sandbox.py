@@ -153,12 +153,8 @@ class Sandbox(Caller):
         raised, requests, answers = list[Exception](), self._node.stdout, self._node.stdin
         assert requests and answers
         send(answers, order)
-        run = None
         while (request := read_request(requests.readline())).done is None:
-            if run and request.answers is not None:
-                run.resume(request.answers)
-            else:
-                run = (new_app or self._app)._run(request, requests, answers, report)
+            (new_app or self._app)._run(request, requests, answers, report)
         done, known = request.done, {it["id"] for it in self._last.get("failed", ())}
         problems = [it["error"] for it in done.get("failed", ()) if it["id"] not in known]
         if "error" in done and new_app:  # The node's text names the workflow.

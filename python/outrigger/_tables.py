@@ -5,12 +5,10 @@ from __future__ import annotations
 import contextlib
 import functools
 import random
-import sys
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
-from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 import msgspec
@@ -21,7 +19,6 @@ from ._messages import message_name, write_message
 from ._money import check_values
 from ._parameters import by_position, is_record, places
 from ._types import InvalidValue, describe, encode
-from ._unread import loads_for_dropped_call, unread_place
 from ._values import Values, from_sql
 
 if TYPE_CHECKING:
@@ -30,7 +27,6 @@ if TYPE_CHECKING:
     from ._flow import Flow
 
 T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 MILLISECOND = timedelta(milliseconds=1)
@@ -127,41 +123,6 @@ class _Session(Protocol):
     def close(self) -> None: ...
 
 
-class _WaitingMethod:
-    """A method whose statement can wait only if the caller has loaded the method for a call whose answer is dropped.
-
-    A check at the call is not enough, because in `job.execute(*map(tx.sql, texts))` the dropped call is another one.
-    """
-
-    def __init__(self, plain: Callable[..., Any], empty: Callable[[], object]) -> None:
-        @functools.wraps(plain)
-        def waiting(self: Reader, statement: str, *values: object) -> Any:
-            return empty() if self._defer(statement, values) else plain(self, statement, *values)
-
-        functools.update_wrapper(self, plain)
-        self._plain, self._waiting = plain, waiting
-
-    def __get__(self, reader: Reader | None, kind: type | None = None) -> Any:
-        if reader is None:
-            return self._plain
-        can_wait = reader._asks.may_wait and loads_for_dropped_call(sys._getframe(1))
-        return MethodType(self._waiting if can_wait else self._plain, reader)
-
-    # The rest lets this object pass for the function, because `autospec` of `unittest.mock` reads the dict of the class.
-    __class__ = FunctionType  # type: ignore[assignment]
-
-    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
-        return self._plain(*args, **kwargs)
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._plain, name)
-
-
-def _may_wait(empty: Callable[[], object]) -> Callable[[F], F]:
-    """`empty` makes the answer of a statement that waits."""
-    return functools.partial(_WaitingMethod, empty=empty)  # type: ignore[return-value]
-
-
 class Reader:
     """The tables as they are at one moment."""
 
@@ -181,7 +142,6 @@ class Reader:
         self._note_time()
         return EPOCH + self._time_ms * MILLISECOND
 
-    @_may_wait(list)
     def sql(self, statement: str, *values: object) -> list[tuple[Any, ...]]:
         """Runs one statement, with a value for each `?`, or one dict or model for `:name`. Returns its rows.
 
@@ -243,13 +203,6 @@ class Reader:
                 answers.append(answer)
         return answers
 
-    def _defer(self, statement: str, values: Any) -> bool:
-        """Lets the statement of the caller's caller wait for the next request, if the program cannot notice that."""
-        if self._asks.may_wait and not self._session and (place := unread_place(sys._getframe(2), _ROOT)):
-            self._asks.later(self._statement(statement, values), place)
-            return True
-        return False
-
     def _statement(self, statement: str, values: Any) -> dict[str, Any]:
         if not _PLAIN.issuperset(map(type, values)):
             statement, values = by_position(statement, values)
@@ -293,9 +246,6 @@ class Reader:
         return _checked(self._asks.one(request))
 
 
-_ROOT = Reader._run.__code__
-
-
 class Transaction(Reader):
     """One command. Any exception undoes its statements, timers and effects."""
 
@@ -312,7 +262,6 @@ class Transaction(Reader):
         """Random numbers that follow from the entry. Clients can predict them: not for secrets."""
         return random.Random(self._seed)
 
-    @_may_wait(int)
     def execute(self, statement: str, *values: object) -> int:
         """Like `sql`, but returns how many rows the statement has inserted, changed or deleted."""
         return int(self._execute(statement, values)["changes"])

@@ -59,9 +59,6 @@ def connect(tables: Reader) -> Connection:
 
 class Connection:
     def __init__(self, tables: Reader) -> None:
-        # `rollback` must know what has been written.
-        tables._asks.may_wait = False
-        tables._asks.settle()
         self._tables, self._writes = tables, tables._writes
 
     def cursor(self) -> Cursor:
