@@ -251,6 +251,8 @@ class Entry:
 class Effect:
     """What `entry.effect` asked for. `effect["to"]` is short for `effect.data["to"]`."""
 
+    is_cancelled = False  # Only an effect of a program with tables can be cancelled.
+
     def __init__(self, fields: dict[str, Any], attempt: int = 0) -> None:
         self.id: str = fields["id"]  # The same in all attempts: a receiver can drop repetitions.
         self.name: str = fields["name"]

@@ -9,26 +9,26 @@ import warnings
 from collections.abc import Callable, Coroutine, Mapping
 from datetime import timedelta
 from io import BufferedReader
-from typing import IO, Any, TypeVar, get_args, overload
+from typing import IO, Any, Literal, TypeVar, get_args, overload
 
 import msgspec
 
-from . import _bytecode, _helper
+from . import _bytecode, _helper, _money
 from ._asks import Asks
 from ._conversation import (
+    LEVEL_OF_EDITIONS,
     LEVEL_OF_RESULTS,
     Conversation,
     Report,
     Request,
-    decode,
     read_request,
     report_error,
     send,
     tracebacks,
 )
-from ._effects import Attempt, ManyEffects, failure, limits, success
+from ._effects import Attempt, ManyEffects, RunningEffect, failure, limits, success
 from ._flow import Journal
-from ._helper import Effect, Refused
+from ._helper import Refused
 from ._models import REFERENCE
 from ._money import FloatWarning
 from ._replay import wake
@@ -53,8 +53,9 @@ _LEVEL_OF_EXACT_TYPES = 8
 _CALLABLE_AS = {"timer": ("timer", "command"), "step": ("timer", "command")}
 _NO_TIMES = (
     "in SQL, a datetime of this App is another text than CURRENT_TIMESTAMP, so comparisons can miss "
-    'rows. Write App(…, times="sqlite"), and convert stored times as docs/sql.md shows. '
+    'rows. Write App(…, edition=2027), and convert stored times as docs/editions.md shows. '
     'To keep the present text, write times="rfc3339"')
+_EDITION = 2027
 
 
 class App:
@@ -63,19 +64,24 @@ class App:
     `migrations` is a directory with files such as `001_tables.sql`, or in the layout of another tool,
     beside the file that creates the app. Or it maps names to SQL, in order.
 
-    `times` is the text of a `datetime` in SQL. Choose "sqlite": that of `CURRENT_TIMESTAMP`, with a
-    fraction only if there is one. A time without a zone then counts as UTC. "rfc3339" is the default,
-    such as `2026-01-01 12:00:00.000000Z`. Stored rows keep their text, so a change needs a migration.
+    `edition=2027` chooses the present rules, and a new program should name it. A program without it
+    keeps the rules of earlier releases: see docs/editions.md. Only such a program needs `times`.
 
     The leader runs each command, timer and outcome, and all nodes repeat what it wrote. So it may use
     the clock and any library. It runs again if its leader fails first: act outside only in an effect.
     """
 
     def __init__(self, name: str, migrations: str | os.PathLike[str] | Mapping[str, str], *,
-                 times: Times | None = None) -> None:
+                 edition: Literal[2027] | None = None, times: Times | None = None) -> None:
+        if edition is not None and (type(edition) is not int or edition != _EDITION):
+            raise ValueError(f"this release knows only the edition {_EDITION}, not {edition!r}")
         if times not in (None, *get_args(Times)):
             raise ValueError(f'times must be "sqlite" or "rfc3339", not {times!r}')
-        self._times = times
+        if edition and times == "rfc3339":
+            raise ValueError(f'the edition {edition} stores times as SQLite does. Remove times="rfc3339", '
+                             "and convert stored times as docs/editions.md shows")
+        self._edition = edition
+        self._times: Times | None = "sqlite" if edition else times
         creator = sys._getframe(1).f_globals
         self.name, self._module, self._cluster = name, creator.get("__name__"), ""
         if isinstance(migrations, Mapping):
@@ -128,6 +134,8 @@ class App:
         With `at_once` (1 to 1000, by default 8), `per_second` or `timeout`, many run in one process:
         `async` effects in its event loop, which they must not block, and other effects in threads.
         At its timeout, an `async` effect is cancelled, and that counts as a try.
+
+        A long effect can look at `effect.is_cancelled`, and raise an exception to end early.
         """
         if tries is not None and tries < 1:
             raise ValueError(f"tries must be 1 or more, not {tries}")
@@ -192,6 +200,8 @@ class App:
             sys.exit(f"Start this program with: outrigger dev -- python3 {sys.argv[0]}")
         warnings.simplefilter("ignore", FloatWarning, append=True)  # The node logs them.
         reading, writing = _helper._take_over_process()
+        if sys.breakpointhook is sys.__breakpointhook__ and not os.environ.get("PYTHONBREAKPOINT"):
+            sys.breakpointhook = _pass_breakpoint
         requests, answers = os.fdopen(reading, "rb"), os.fdopen(writing, "wb")
         effects = None
         while line := _next_line(requests):
@@ -233,6 +243,8 @@ class App:
         for (kind, it), args, result in zip(public, schemas[::2], schemas[1::2]):
             tables["commands" if kind == "command" else "queries"][it.name] = {
                 "description": inspect.getdoc(it.function), "args": args, "result": result}
+        if self._edition:
+            tables["edition"] = self._edition
         if self._limits:
             tables["effects"] = self._limits
         for name, fields in self._workflows.items():
@@ -243,13 +255,18 @@ class App:
 
     def _run(self, request: Request, requests: IO[bytes], answers: IO[bytes], report: Report) -> None:
         run = Conversation(request, requests, answers, report)
-        run.finish(lambda: self._call(request, run.asks, run.note_time))
+        with _money.strictness(bool(self._edition)):
+            run.finish(lambda: self._call(request, run.asks, run.note_time))
 
     def _call(self, request: Request, ask: Asks | Callable[[dict[str, Any]], Any],
               note_time: Callable[[], None] = lambda: None) -> bytes:
         kind, name = request.kind, request.name
         if kind == "workflow":
-            return wake(self._describe(kind, name), request.args, request.workflow or Journal(), self._plans)
+            return wake(self._describe(kind, name), request.args, request.workflow or Journal(), self._plans,
+                        bool(self._edition))
+        if self._edition and kind != "query" and request.level < LEVEL_OF_EDITIONS:  # An older node ignores the edition.
+            raise RuntimeError(f"the edition {self._edition} needs level {LEVEL_OF_EDITIONS}: "
+                               "upgrade all nodes, and release the level if you hold it")
         is_checked = kind in ("query", "step") or request.level >= LEVEL_OF_RESULTS
         it = self._describe(kind, name, is_checked)
         is_exact = kind in ("query", "step") or request.level >= _LEVEL_OF_EXACT_TYPES
@@ -292,7 +309,7 @@ class App:
         return {}
 
     def _perform(self, request: Request) -> dict[str, Any]:
-        effect = Effect(msgspec.json.decode(request.effect), request.attempt)
+        effect = RunningEffect(request)
         try:
             it = self._describe("effect", effect.name)
             result = it.function(effect, **it.read_args(encode(effect.data)))
@@ -300,13 +317,13 @@ class App:
                 result = _helper._event_loop.run(result)
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
             return failure(effect, error, tracebacks.log)
-        return success(it, result)
+        return success(it, effect, result)
 
     def _begin(self, request: Request, effects: ManyEffects, answers: IO[bytes]) -> None:
         def answer(end: dict[str, Any]) -> None:
             send(answers, {"id": request.id, **end})
 
-        effect, it = Effect(decode(request.effect), request.attempt), None
+        effect, it = RunningEffect(request), None
         try:
             it = self._describe("effect", effect.name)
             args = it.read_args(encode(effect.data))
@@ -315,6 +332,13 @@ class App:
                     "traceback": traceback_of(error)})
         else:
             effects.begin(Attempt(it, effect, args, request.timeout_ms, answer))
+
+
+def _pass_breakpoint(*_: object, **__: object) -> None:
+    """A debugger would find no input, and end the program."""
+    frame = sys._getframe(1)
+    print(f"breakpoint() at {frame.f_code.co_filename}:{frame.f_lineno} is passed over, because a node gives its "
+          "program no terminal. To use a debugger, call the function in a test, with Sandbox", file=sys.stderr)
 
 
 def _next_line(requests: BufferedReader) -> bytes:

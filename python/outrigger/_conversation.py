@@ -20,6 +20,7 @@ from ._types import encode, short_text
 
 _SHORTAGES = (errno.EIO, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOSPC)
 LEVEL_OF_RESULTS = 9
+LEVEL_OF_EDITIONS = 13
 tracebacks = Tracebacks()
 
 
@@ -40,6 +41,7 @@ class Request(msgspec.Struct):
     effect: msgspec.Raw = msgspec.Raw(b"{}")
     attempt: int = 0
     timeout_ms: int | None = None
+    stop_file: str | None = None
     workflow: Journal | None = None
     level: int = 0
     lists: bool = False

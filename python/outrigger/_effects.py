@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import functools
 import inspect
 import math
+import os
 import queue
 import threading
 import time
@@ -13,15 +15,34 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
+from ._conversation import LEVEL_OF_EDITIONS, Request, decode
 from ._helper import Effect, Refused, Unavailable
 from ._tables import MILLISECOND, QueryFailed
-from ._tracebacks import Tracebacks, traceback_of
+from ._tracebacks import Tracebacks, members, traceback_of
 from ._types import Function, short_text
 
 if TYPE_CHECKING:
     import asyncio
+    from concurrent.futures import Future
 
 _MAX_AT_ONCE = 1000
+_attempt: contextvars.ContextVar[Attempt] = contextvars.ContextVar("attempt")  # That of the running task.
+
+
+class RunningEffect(Effect):
+    """What the function of an effect gets. A program can send `vars(effect)` to its receiver, so the rest is in slots."""
+
+    __slots__ = ("_deadline", "_stop_file", "level")
+
+    def __init__(self, request: Request) -> None:
+        super().__init__(decode(request.effect), request.attempt)
+        self.level, self._stop_file = request.level, request.stop_file
+        self._deadline = math.inf if request.timeout_ms is None else time.monotonic() + request.timeout_ms / 1000
+
+    @property
+    def is_cancelled(self) -> bool:
+        """Whether its workflow no longer wants this attempt, or its timeout is over."""
+        return time.monotonic() >= self._deadline or self._stop_file is not None and os.path.exists(self._stop_file)
 
 
 def limits(at_once: int | None, per_second: float | None, timeout: timedelta | None) -> dict[str, Any]:
@@ -36,18 +57,21 @@ def limits(at_once: int | None, per_second: float | None, timeout: timedelta | N
     return {name: it for name, it in named.items() if it is not None}
 
 
-def success(function: Function, result: object) -> dict[str, Any]:
+def success(function: Function, effect: RunningEffect, result: object) -> dict[str, Any]:
     """Returns the answer for an effect that has returned."""
     try:
         return {"result": function.write_result(result).decode()}
     except (TypeError, ValueError, Refused) as error:  # Another try would repeat the effect.
+        if effect.level >= LEVEL_OF_EDITIONS:
+            return {"error": short_text(str(error)), "kind": "result"}
         return {"result": {"refused": short_text(f"done, but {error}")}}
 
 
 def failure(effect: Effect, error: BaseException, log: Callable[[BaseException], object]) -> dict[str, Any]:
     """Returns the answer for an effect that has raised an exception."""
-    if isinstance(error, Refused) and not isinstance(error, (Unavailable, QueryFailed)):
-        return {"result": {"refused": short_text(str(error))}}
+    for it in members(error):
+        if isinstance(it, Refused) and not isinstance(it, (Unavailable, QueryFailed)):
+            return {"result": {"refused": short_text(str(it))}}
     if effect.attempt <= 1:  # One stack is enough.
         log(error)
     return {"error": short_text(f"{type(error).__name__}: {error}"), "traceback": traceback_of(error)}
@@ -56,10 +80,18 @@ def failure(effect: Effect, error: BaseException, log: Callable[[BaseException],
 class Attempt:
     """One request `begin`. `answer` gets its end, once, in any thread."""
 
-    def __init__(self, function: Function, effect: Effect, args: dict[str, Any], timeout_ms: int | None,
+    def __init__(self, function: Function, effect: RunningEffect, args: dict[str, Any], timeout_ms: int | None,
                  answer: Callable[[dict[str, Any]], None]) -> None:
         self.function, self.effect, self.args, self.answer = function, effect, args, answer
         self.timeout_ms, self.began = timeout_ms, time.monotonic()
+        self.threads: set[Future[Any]] = set()  # The calls that it has given to threads, and that have not ended.
+
+    def fail(self, end: dict[str, Any]) -> None:
+        """Nothing can cancel a thread. So the attempt runs, and keeps its place, until its threads have ended."""
+        if running := next((it for it in self.threads.copy() if not it.done()), None):
+            running.add_done_callback(lambda _: self.fail(end))
+        else:
+            self.answer(end)
 
     def call(self) -> Any:
         return self.function.function(self.effect, **self.args)
@@ -96,7 +128,7 @@ class ManyEffects:
                 if inspect.iscoroutine(result := attempt.call()):  # A decorator has hidden the `async`.
                     self._give_to_loop(attempt, result)
                 else:
-                    end = success(attempt.function, result)
+                    end = success(attempt.function, attempt.effect, result)
             except BaseException as error:  # noqa: BLE001 (Even SystemExit ends only its effect.)
                 end = failure(attempt.effect, error, self._log)
             self._idle.append(inbox)  # Before the answer, so that the next effect needs no new thread.
@@ -109,6 +141,7 @@ class ManyEffects:
         loop.call_soon_threadsafe(self._start_task, loop, attempt, coroutine)
 
     def _start_task(self, loop: asyncio.AbstractEventLoop, attempt: Attempt, coroutine: Any) -> None:
+        _attempt.set(attempt)  # Each callback has a context of its own, and the task gets a copy.
         task, timer = loop.create_task(coroutine), None
         if attempt.timeout_ms is not None:
             timer = loop.call_at(attempt.began + attempt.timeout_ms / 1000, task.cancel)
@@ -120,14 +153,16 @@ class ManyEffects:
         if timer:
             timer.cancel()
         try:
-            end = success(attempt.function, task.result())
+            end = success(attempt.function, attempt.effect, task.result())
         except BaseException as error:  # noqa: BLE001 (Even SystemExit ends only its effect.)
             end = failure(attempt.effect, error, self._log)
             if timer and task.cancelled() and time.monotonic() >= timer.when():
                 # The traceback stays, because it shows where the effect was waiting.
                 end["error"] = (f"TimeoutError: {attempt.effect.name} was cancelled after its timeout "
                                 f"of {attempt.timeout_ms} ms")
-        attempt.answer(end)
+            attempt.fail(end)
+        else:
+            attempt.answer(end)
 
 
 def _start_loop() -> asyncio.AbstractEventLoop:
@@ -141,8 +176,18 @@ def _start_loop() -> asyncio.AbstractEventLoop:
             with contextlib.suppress(SystemExit, KeyboardInterrupt):
                 loop.run_forever()
 
-    loop = asyncio.new_event_loop()
+    def run_in_executor(executor: Any, function: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
+        call = (executor or default[-1]).submit(function, *args)
+        if attempt := _attempt.get(None):
+            attempt.threads.add(call)
+            call.add_done_callback(attempt.threads.discard)
+        return asyncio.wrap_future(call, loop=loop)
+
+    def set_default_executor(executor: ThreadPoolExecutor) -> None:
+        default[-1] = executor
+
     # By default, `asyncio.to_thread` and the lookup of host names share a few threads.
-    loop.set_default_executor(ThreadPoolExecutor(_MAX_AT_ONCE))
+    loop, default = asyncio.new_event_loop(), [ThreadPoolExecutor(_MAX_AT_ONCE)]
+    vars(loop).update(run_in_executor=run_in_executor, set_default_executor=set_default_executor)
     threading.Thread(target=run, daemon=True).start()
     return loop

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from datetime import datetime, timedelta
 from typing import Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, overload
 
 import msgspec
 
-from ._helper import Effect
+from ._helper import Effect, Refused
 from ._tables import EPOCH, MILLISECOND, Transaction
 
 T = TypeVar("T")
@@ -25,6 +26,7 @@ _NOTHING: dict[str, Any] = {}
 class Refusal(msgspec.Struct, gc=False):
     kind: str = ""
     detail: str = ""
+    data: msgspec.Raw = msgspec.Raw(b"{}")
 
 
 class StoredStep(msgspec.Struct, gc=False):
@@ -45,21 +47,31 @@ class Wait(msgspec.Struct, gc=False):
 class Journal(msgspec.Struct):
     id: str = ""
     started_ms: int = 0
+    edition: int | None = None
+    is_child: bool = False
     changes: list[str] = []
+    changed_at: dict[str, int] = {}
     waits: list[Wait] = []
 
 
 class Step(Generic[T_co]):
     """Nothing happens until the workflow awaits it, or gives it to `flow.all` or `flow.first`."""
 
-    __slots__ = ("_args", "_kind", "_kwargs", "_target")
+    __slots__ = ("_args", "_handled", "_kind", "_kwargs", "_refusal", "_target")
 
     def __init__(self, flow: Flow, kind: str, target: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         self._kind, self._target, self._args, self._kwargs = kind, target, args, kwargs
+        self._handled: BaseException | None = None  # In whose `except` or `finally` it is awaited.
+        self._refusal: Refused | None = None
         flow._unawaited[self] = True
 
     def __await__(self) -> Generator[Any, Any, T_co]:
-        return (yield self)  # type: ignore[no-any-return]
+        self._handled = sys.exc_info()[1]
+        value = yield self
+        # Under `throw`, a helper would not see what its callers are handling.
+        if self._refusal is not None:
+            raise self._refusal
+        return value  # type: ignore[no-any-return]
 
     def __repr__(self) -> str:
         return f"flow.{self._kind}({getattr(self._target, '__name__', '…')})"
@@ -68,11 +80,14 @@ class Step(Generic[T_co]):
 class Flow:
     """One workflow. Its function runs again from the beginning at each wake-up, so it must ask for the same steps."""
 
-    def __init__(self, journal: Journal) -> None:
+    def __init__(self, journal: Journal, has_edition: bool = False) -> None:
         self.id = journal.id
         self._journal = journal
         self._passed = 0  # The number of waits whose outcome the function has got.
-        self._changes: dict[str, bool] = {}
+        self._has_edition = has_edition
+        self._changes: dict[str, bool] = {}  # The first answer for each name.
+        self._changed_at: dict[str, int] = {}  # For a name whose answer has turned true: `_passed` at that time.
+        self._places: dict[str, object] = {}  # Where a name has got its first answer, if that was false.
         self._unawaited: dict[Step[Any], bool] = {}
 
     @property
@@ -136,10 +151,30 @@ class Flow:
         return Step(self, "first", None, steps, _NOTHING)
 
     def changed(self, name: str) -> bool:
-        """False for a workflow that had passed this place before the code had this call."""
-        is_new = name in self._journal.changes or self._passed == len(self._journal.waits)
-        return self._changes.setdefault(name, is_new)
+        """False for a workflow that had passed this place before the code had this call.
+
+        With the edition, each round of a loop asks anew. Other places get the latest answer for this name.
+        """
+        journal, is_at_end = self._journal, self._passed == len(self._journal.waits)
+        is_new = self._changes.setdefault(name, name in journal.changes or is_at_end)
+        if is_new or name in self._changed_at:
+            return True
+        if self._has_edition or name in journal.changed_at:
+            place = _place()
+            has_come = self._passed >= journal.changed_at[name] if name in journal.changed_at else is_at_end
+            if self._places.setdefault(name, place) == place and has_come:
+                self._changed_at[name] = self._passed
+        return name in self._changed_at
 
     def again(self, /, *args: Any, **kwargs: Any) -> Step[NoReturn]:
         """Begins this workflow again, with these arguments and an empty journal. Its id and its unread messages stay."""
         return Step(self, "again", None, args, kwargs)
+
+
+def _place() -> object:
+    """Returns the lines that all callers are at."""
+    frame, lines = sys._getframe(1).f_back, []
+    while frame:
+        lines.append((frame.f_code, frame.f_lineno))
+        frame = frame.f_back
+    return lines

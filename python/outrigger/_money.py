@@ -1,10 +1,12 @@
-"""Warns where a `Decimal` meets the floats of SQLite, or its order of texts."""
+"""Warns where a `Decimal` meets the floats of SQLite, or its order of texts. With the edition, that is an error."""
 
 from __future__ import annotations
 
+import contextlib
+import contextvars
 import re
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal
 from typing import Any
 
@@ -13,7 +15,8 @@ from ._parameters import places, tokens
 _MAX_STATEMENTS, _MAX_UNTOLD = 10_000, 100
 _EXACT = {"+": "decimal_add(a, b)", "-": "decimal_sub(a, b)", "*": "decimal_mul(a, b)",
           "/": "the division in Python"}
-_seen: set[str] = set()
+_seen: set[tuple[str, bool]] = set()
+_is_strict = contextvars.ContextVar("is_strict", default=False)
 untold: list[str] = []  # Warnings for the node, which logs them, and shows them in `outrigger check`.
 
 
@@ -21,17 +24,34 @@ class FloatWarning(UserWarning):
     """A `Decimal` is not exact here."""
 
 
+@contextlib.contextmanager
+def strictness(is_strict: bool) -> Iterator[None]:
+    """It is no argument of `warn`, because SQLAlchemy compiles a statement without its transaction."""
+    token = _is_strict.set(is_strict)
+    try:
+        yield
+    finally:
+        _is_strict.reset(token)
+
+
 def warn(problem: str) -> None:
+    if _is_strict.get():
+        raise TypeError(problem)
     if problem not in untold and len(untold) < _MAX_UNTOLD:
         untold.append(problem)
     warnings.warn(problem, FloatWarning, stacklevel=1)
 
 
 def check_values(statement: str, values: Sequence[Any], schema: Callable[[], str]) -> None:
-    """Looks at each statement once. `schema` returns the SQL of all tables."""
-    if statement in _seen or len(_seen) > _MAX_STATEMENTS:
-        return
-    _seen.add(statement)
+    """Lets a statement that has passed once pass again. `schema` returns the SQL of all tables."""
+    if (key := (statement, _is_strict.get())) not in _seen:
+        _check(statement, values, schema)
+        if len(_seen) >= _MAX_STATEMENTS:
+            _seen.clear()
+        _seen.add(key)
+
+
+def _check(statement: str, values: Sequence[Any], schema: Callable[[], str]) -> None:
     words = [it for it in tokens(statement) if re.match(r'[\w"]', it[0])]
     for place in places(statement):
         if not isinstance(values[place.number % len(values)], Decimal):

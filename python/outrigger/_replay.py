@@ -16,6 +16,7 @@ from . import _steps
 from ._client import kind_of
 from ._flow import Flow, Journal, Step, Wait
 from ._helper import Refused
+from ._tracebacks import members
 from ._traps import NO_STEP, Mistake, Traps, place
 from ._types import Function, encode, short_text
 
@@ -25,18 +26,20 @@ _GROUPS = ("all", "first")
 _PLAIN = frozenset(("call", "effect", "sleep", "receive", "child"))
 
 
-def wake(function: Function, args: msgspec.Raw, journal: Journal, plans: _steps.Plans) -> bytes:
+def wake(function: Function, args: msgspec.Raw, journal: Journal, plans: _steps.Plans,
+         has_edition: bool = False) -> bytes:
     """Returns the `value` for the node. It raises no `Refused`: that of the workflow is in the value."""
     had_asyncio = "asyncio" in sys.modules
-    answer = _Replay(function, journal, plans).run(args)
+    answer = _Replay(function, Flow(journal, has_edition), plans).run(args)
     if not had_asyncio and "asyncio" in sys.modules:  # The workflow has imported it, so it had no trap.
-        answer = _Replay(function, journal, plans).run(args)
+        answer = _Replay(function, Flow(journal, has_edition), plans).run(args)
     return answer
 
 
 class _Replay:
-    def __init__(self, function: Function, journal: Journal, plans: _steps.Plans) -> None:
-        self._function, self._plans, self._flow = function, plans, Flow(journal)
+    def __init__(self, function: Function, flow: Flow, plans: _steps.Plans) -> None:
+        self._function, self._plans, self._flow = function, plans, flow
+        self._outside = sys.exc_info()[1]  # A test can call its `Sandbox` inside `except`.
         self._mistakes: list[Mistake] = []
         self._body: Any = None  # The coroutine. No variable may hold it: see `_close`.
 
@@ -49,21 +52,23 @@ class _Replay:
             self._body = self._function.function(self._flow, **args)
             try:
                 end = self._drive()
+                if self._flow._changed_at:
+                    end["changed_at"] = self._flow._changed_at
                 return encode({"passed": self._flow._passed, "changes": self._flow._changes, **end})
             finally:
                 self._close()
 
     def _drive(self) -> dict[str, Any]:
         flow, waits = self._flow, self._flow._journal.waits
-        value, refusal, unawaited = None, None, flow._unawaited
+        value, unawaited = None, flow._unawaited
         while True:
             try:
-                asked = self._body.send(value) if refusal is None else self._body.throw(refusal)
+                asked = self._body.send(value)
             except BaseException as end:  # noqa: BLE001 (It reports whatever the program raises.)
                 return self._end(end)
             wait = waits[flow._passed] if flow._passed < len(waits) else None
             if wait and type(asked) is Step and len(unawaited) == 1 and asked in unawaited and not self._mistakes:
-                value, refusal = _steps.usual_value(asked, wait, self._plans), None
+                value = _steps.usual_value(asked, wait, self._plans)
                 if value is not _steps.UNUSUAL:
                     unawaited.clear()
                     flow._passed += 1
@@ -72,14 +77,14 @@ class _Replay:
             if asked._kind == "again":
                 return {"again": self._checked(asked, _steps.write_args, self._function, asked)}
             if not steps:
-                value, refusal = (), None
+                value = ()
                 continue
             is_first = asked._kind == "first"
             if wait is None or not self._matches(steps, is_first, wait):
-                return self._wait(steps, is_first)
+                return self._wait(asked, steps)
             if wait.ended_ms is None:
-                return {**self._wait(steps, is_first), "matches": True}
-            value, refusal = self._outcome(asked, steps, wait)
+                return {**self._wait(asked, steps), "matches": True}
+            value, asked._refusal = self._outcome(asked, steps, wait)
             flow._passed += 1
 
     def _take(self, asked: Any) -> tuple[Step[Any], ...]:
@@ -118,9 +123,22 @@ class _Replay:
                 return False
         return True
 
-    def _wait(self, steps: tuple[Step[Any], ...], is_first: bool) -> dict[str, Any]:
+    def _wait(self, asked: Step[Any], steps: tuple[Step[Any], ...]) -> dict[str, Any]:
         written = [self._checked(it, _steps.write, it, self._plans) for it in steps]
-        return {"wait": {"first": is_first, "steps": written}}
+        wait = {"first": asked._kind == "first", "steps": written}
+        if self._flow._journal.edition:
+            wait["compensates"] = self._follows_refusal(asked._handled)
+        return {"wait": wait}
+
+    def _follows_refusal(self, handled: BaseException | None) -> bool:
+        """Whether this exception is a refusal, or was raised while one was being handled."""
+        seen = {id(self._outside)}
+        while handled is not None and id(handled) not in seen:
+            if any(isinstance(it, Refused) for it in members(handled)):
+                return True
+            seen.add(id(handled))
+            handled = handled.__context__ or handled.__cause__
+        return False
 
     def _outcome(self, asked: Step[Any], steps: tuple[Step[Any], ...], wait: Wait) -> tuple[Any, Refused | None]:
         if asked._kind == "all":

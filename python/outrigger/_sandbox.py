@@ -55,8 +55,9 @@ class Sandbox(Caller):
             raise FileNotFoundError("the command outrigger is not on the PATH")
         self._app, self._last = app, dict[str, Any]()
         self._directory = tempfile.TemporaryDirectory()
+        # It ends with its input. Ctrl-C in a debugger must not end it.
         self._node = subprocess.Popen([command, "simulate-tables", self._directory.name],
-                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
         try:
             if data is not None:
                 self._order(load=os.path.abspath(data))

@@ -103,13 +103,17 @@ class Outcome(Generic[T]):
 
 @dataclass(frozen=True)
 class Workflow:
-    """A workflow as it is now. `result` is plain JSON, and None until `state` is "done"."""
+    """A workflow as it is now. `result` is plain JSON, and None until `state` is "done".
+
+    `cancelled_too_late` is true if it was cancelled, but has ended without getting `Cancelled`.
+    """
 
     id: str
     name: str
     state: str
     result: Any
     error: str | None
+    cancelled_too_late: bool = False
 
 
 class _Session(Protocol):

@@ -6,7 +6,7 @@ import sys
 import textwrap
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from types import TracebackType
 
 _QUIET_SECONDS = 60
@@ -32,13 +32,26 @@ def traceback_of(error: BaseException) -> str:
     return text.rstrip("\n").encode(errors="replace").decode()
 
 
+def members(error: BaseException) -> Iterator[BaseException]:
+    """Yields the exceptions in a group, as a `TaskGroup` raises it, or else the exception itself."""
+    if _is_group(error):
+        for member in getattr(error, "exceptions", ()):
+            yield from members(member)
+    else:
+        yield error
+
+
+def _is_group(error: BaseException) -> bool:
+    return any(it.__name__ == "BaseExceptionGroup" for it in type(error).__mro__)  # Python 3.10 lacks the class.
+
+
 def _chain(error: BaseException, seen: set[int]) -> str:
     def is_new(other: object) -> bool:
         return isinstance(other, BaseException) and id(other) not in seen and len(seen) < _MAX_EXCEPTIONS
 
     seen.add(id(error))
     text = _frames(error) + _message(error)
-    if any(it.__name__ == "BaseExceptionGroup" for it in type(error).__mro__):  # Python 3.10 lacks the class.
+    if _is_group(error):
         for member in filter(is_new, getattr(error, "exceptions", ())):
             text += "  +----\n" + textwrap.indent(_chain(member, seen), "  | ", lambda _: True)
     earlier, link = (error.__cause__, _CAUSE) if error.__suppress_context__ else (error.__context__, _CONTEXT)
