@@ -15,6 +15,7 @@
 //! | 10 | for tables: full-text search, savepoints, further functions, and migrations as other tools write them |
 //! | 11 | for tables: the edits of operators, which are scripts of SQL, imports and purges |
 //! | 12 | for tables: workflows, the edits for workflows and timers, and effects whose id follows from their cause |
+//! | 13 | for tables: editions, steps of 256 KiB, and corrected rules for workflows, values and SQL |
 
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +23,7 @@ use serde::{Deserialize, Serialize};
 pub type Level = u16;
 
 /// Highest level that this build knows.
-pub const KNOWN: Level = 12;
+pub const KNOWN: Level = 13;
 
 /// Entries name their caller from this level on, and tokens can be revoked.
 pub const CALLERS: Level = 6;

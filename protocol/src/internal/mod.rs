@@ -18,6 +18,9 @@ pub const ORDINARY_SQL_LEVEL: Level = 10;
 /// From this level on, tables have workflows, and the id of an effect follows from its cause.
 pub const WORKFLOWS_LEVEL: Level = 12;
 
+/// From this level on, a program with tables can name an edition, and its steps can be larger. It also corrects rules.
+pub const EDITIONS_LEVEL: Level = 13;
+
 /// Begins the answer to a command that has failed, or was skipped. A program's own refusal is JSON.
 pub const NOT_APPLIED: &str = "not applied: ";
 
