@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import importlib
+import re
 import sqlite3
 import subprocess
 import sys
@@ -19,8 +20,8 @@ from outrigger import App, AppClient, AsyncAppClient, Refused, Sandbox
 ROOT = Path(__file__).resolve().parents[1]
 sys.path += [str(ROOT / "examples/shop"), str(ROOT / "scripts")]
 shop, harness = map(importlib.import_module, ["shop", "harness.run"])
-SEATS = (ROOT / "examples/seats.py").read_text()
-ADVICE = 'Write App(…, times="sqlite"), and convert stored times'
+SEATS = re.sub(r', (times="sqlite"|edition=2027)', ", OPTION", (ROOT / "examples/seats.py").read_text())
+ADVICE = "Write App(…, edition=2027), and convert stored times"
 
 
 @contextlib.contextmanager
@@ -66,7 +67,7 @@ def test_answers_of_a_node_need_no_slow_parser(endpoint: str) -> None:
 def test_check_warns_once_of_an_app_that_chooses_no_text_for_times(
     tmp_path: Path, times: str, warnings: int
 ) -> None:
-    (tmp_path / "seats.py").write_text(SEATS.replace(', times="sqlite"', times))
+    (tmp_path / "seats.py").write_text(SEATS.replace(", OPTION", times))
     (tmp_path / "commands").write_text('book {"seat": 7, "guest": "ann"}')
     words = ["outrigger", "check", "--commands=commands", "--", sys.executable, "seats.py"]
     output = subprocess.check_output(words, cwd=tmp_path, stderr=subprocess.STDOUT, text=True)
@@ -74,7 +75,7 @@ def test_check_warns_once_of_an_app_that_chooses_no_text_for_times(
 
 
 def test_dev_warns_once_for_all_nodes(tmp_path: Path) -> None:
-    (tmp_path / "seats.py").write_text(SEATS.replace(', times="sqlite"', ""))
+    (tmp_path / "seats.py").write_text(SEATS.replace(", OPTION", ""))
     with dev(tmp_path, tmp_path / "seats.py", nodes=2) as (_, output):
         assert (output.count("warning: "), output.count(ADVICE)) == (1, 1)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import AsyncGenerator, Callable, Generator, Iterable
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 import msgspec
 
@@ -19,6 +19,9 @@ from ._tables import (
     Transaction,
 )
 from ._types import InvalidValue, describe, encode
+
+if TYPE_CHECKING:
+    from ._async_link import AsyncLink
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -75,12 +78,16 @@ class Caller:
 
     def _invoke(self, is_query: bool, function: Callable[..., Any], args: tuple[Any, ...],
                 kwargs: dict[str, Any]) -> Any:
+        text = self._request(is_query, function, args, kwargs)
+        return describe(function).read_result(self._exchange(is_query, text, getattr(function, "__globals__", {})))
+
+    def _request(self, is_query: bool, function: Callable[..., Any], args: tuple[Any, ...],
+                 kwargs: dict[str, Any]) -> str:
         it = describe(function)
         key = b"" if is_query or self._key is None else b" " + encode({"key": self._key})
         # A set has another order in each process, and a repetition must have the same arguments.
         json = it.write_args(args, kwargs, "deterministic" if key else None)
-        return it.read_result(self._exchange(is_query, f"{it.name} {(json + key).decode()}",
-                                             getattr(function, "__globals__", {})))
+        return f"{it.name} {(json + key).decode()}"
 
 
 class _Remote(Caller):
@@ -125,25 +132,22 @@ class AppClient(_Remote):
         from ._watch import Watch, follow  # Slows down the start.
 
         it = describe(query)
-        return follow(Watch(self._client, it, it.write_args(args, kwargs, "deterministic")))
+        return follow(Watch(self._client._link(), self._client._timeout, it, it.write_args(args, kwargs, "deterministic")))
 
 
 class AsyncAppClient(_Remote):
-    """Like `AppClient`, for asyncio. A command whose task is cancelled may still be applied."""
+    """Like `AppClient`, for asyncio. Any number of tasks can call at once, and each timeout counts from its call.
+
+    A command whose task is cancelled may still be applied.
+    """
 
     async def call(self, command: Callable[Concatenate[Transaction, P], T], /,
                    *args: P.args, **kwargs: P.kwargs) -> T:
-        import asyncio  # Slows down the start.
-
-        result: T = await asyncio.to_thread(self._invoke, False, command, args, kwargs)
-        return result
+        return await self._invoke_async(False, command, args, kwargs)  # type: ignore[no-any-return]
 
     async def query(self, query: Callable[Concatenate[Reader, P], T], /,
                     *args: P.args, **kwargs: P.kwargs) -> T:
-        import asyncio
-
-        result: T = await asyncio.to_thread(self._invoke, True, query, args, kwargs)
-        return result
+        return await self._invoke_async(True, query, args, kwargs)  # type: ignore[no-any-return]
 
     def watch(self, query: Callable[Concatenate[Reader, P], T], /,
               *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[T, None]:
@@ -151,4 +155,24 @@ class AsyncAppClient(_Remote):
         from ._watch import Watch, follow_async
 
         it = describe(query)
-        return follow_async(Watch(self._client, it, it.write_args(args, kwargs, "deterministic")))
+        return follow_async(Watch(self._link(), self._client._timeout, it, it.write_args(args, kwargs, "deterministic")))
+
+    def close(self) -> None:
+        """Closes the idle connections."""
+        self._link().close()
+
+    def _link(self) -> AsyncLink:
+        from ._async_link import link_of  # asyncio slows down the start.
+
+        return link_of(self._client)
+
+    async def _invoke_async(self, is_query: bool, function: Callable[..., Any], args: tuple[Any, ...],
+                            kwargs: dict[str, Any]) -> Any:
+        text = self._request(is_query, function, args, kwargs)
+        try:
+            answer = await self._link().exchange(is_query, text.encode())
+        except Refused as reason:
+            if type(reason) is not Refused:
+                raise
+            raise refusal(str(reason), getattr(function, "__globals__", {})) from None
+        return describe(function).read_result(answer.decode(errors="replace"))

@@ -1,4 +1,4 @@
-"""Reads an HTTP response with server-sent events. It does no I/O, so both clients can use it."""
+"""Reads an HTTP response, and its server-sent events. It does no I/O, so both clients can use it."""
 
 from __future__ import annotations
 
@@ -14,12 +14,13 @@ class Response:
 
     def __init__(self) -> None:
         self.status, self.media_type, self.is_complete = 0, "", False
+        self.keeps_connection = False  # Whether another request may follow.
         self._unread = bytearray()
         self._is_chunked = False
         self._left: int | None = None  # Bytes of the chunk or the body. None: up to the end of the connection.
 
     def feed(self, data: bytes) -> bytes:
-        """Returns the new bytes of the body. Raises `ValueError` if the data is no HTTP."""
+        """Returns the new bytes of the body. Empty data is the end of the connection. Raises `ValueError` for what is no HTTP."""
         self._unread += data
         while not self.status and (head := self._take_until(b"\r\n\r\n")) is not None:
             self._read_head(head.decode("latin-1").lower().split("\r\n"))
@@ -27,7 +28,7 @@ class Response:
             return b""
         if not self._is_chunked:
             body = self._take_body()
-            self.is_complete = self._left == 0
+            self.is_complete = self._left == 0 or (self._left is None and not data)
             return body
         parts = [self._take_body()]
         while not (self._left or self.is_complete) and (line := self._take_until(b"\r\n")) is not None:
@@ -45,7 +46,10 @@ class Response:
         headers = {name: value.strip() for name, _, value in (it.partition(":") for it in lines[1:])}
         self._is_chunked = "chunked" in headers.get("transfer-encoding", "")
         length = headers.get("content-length", "")
-        self._left = 0 if self._is_chunked else int(length) if length.isdecimal() else None
+        self._left = 0 if self._is_chunked or status in (204, 304) else int(length) if length.isdecimal() else None
+        # After the last chunk, lines follow that this class does not read.
+        self.keeps_connection = (lines[0].startswith("http/1.1") and not self._is_chunked
+                                 and "close" not in headers.get("connection", ""))
         self.status, self.media_type = status, headers.get("content-type", "").partition(";")[0].strip()
 
     def _take_until(self, end: bytes) -> bytes | None:

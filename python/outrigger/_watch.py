@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-import os
 import random
 import socket
 import ssl
@@ -20,9 +19,11 @@ from urllib.parse import quote
 
 import msgspec
 
+from ._async_link import AsyncLink
 from ._client import named_refusal
+from ._connection import CONNECT_SECONDS, READ_BYTES, address_of, connect, request_to
 from ._events import Event, Events, Response
-from ._helper import _MAX_BODY_BYTES, _TRY_AGAIN, Client, Refused, Unknown
+from ._helper import _MAX_BODY_BYTES, _TRY_AGAIN, Refused, Unknown, _Link
 from ._types import Function
 
 # pyright: reportPrivateUsage=false
@@ -30,20 +31,17 @@ from ._types import Function
 T = TypeVar("T")
 SILENCE_SECONDS = 15.0  # A node sends a heartbeat every 5 seconds.
 FAILOVER_SECONDS = 30.0  # A watch that has had a value looks for a node this long, however short its timeout is.
-_CONNECT_SECONDS = 2  # The address of a pod that has gone does not even refuse a connection.
 _FIRST_PAUSE_SECONDS = 0.05
-_READ_BYTES = 1 << 16
 _MAX_BACKLOG_BYTES = 8 << 20
 
 
 class Watch:
     """For each connection: `begin`, then `feed` and `take` while `is_open`, then `pause`."""
 
-    def __init__(self, client: Client, function: Function, args: bytes) -> None:
+    def __init__(self, link: _Link | AsyncLink, timeout: float, function: Function, args: bytes) -> None:
         if len(args) > _MAX_BODY_BYTES:
             raise Refused(f"too large: {len(args)} bytes; the limit is {_MAX_BODY_BYTES}")
-        link = client._link()
-        self._nodes, self._position, self._timeout = link.nodes, link.in_use, client._timeout
+        self._nodes, self._position, self._timeout = link.nodes, link.in_use, timeout
         self._function, self._args = function, args
         self._index: int | None = None  # Of the newest value.
         self._newest: bytes | None = None
@@ -63,18 +61,11 @@ class Watch:
         """Returns where to connect, and what to send."""
         self._reset()
         self._deadline = self._deadline or time.monotonic() + self._timeout
-        node, is_secure = self._node, self._node.url.scheme == "https"
-        headers = {**node.headers, "Host": node.name, "Accept": "text/event-stream", "Connection": "close",
-                   "Content-Type": "application/json", "Content-Length": len(self._args)}
+        headers = {"Accept": "text/event-stream", "Connection": "close", "Content-Type": "application/json"}
         if self._index is not None:
-            headers["Last-Event-ID"] = self._index
-        route = f"{node.path}/v1/query/{quote(self._function.name)}?timeout_ms={int(self.patience * 900) + 1}"
-        lines = [f"POST {route} HTTP/1.1", *(f"{name}: {value}" for name, value in headers.items())]
-        if not all(it.isprintable() for it in lines):
-            raise ValueError("the token must be the one line that `outrigger token` prints")
-        tls = _tls(os.environ.get("SSL_CERT_FILE")) if is_secure else None
-        request = "\r\n".join([*lines, "", ""]).encode() + self._args
-        return node.url.hostname or "", node.url.port or (443 if is_secure else 80), tls, request
+            headers["Last-Event-ID"] = str(self._index)
+        route = f"query/{quote(self._function.name)}"
+        return *address_of(self._node), request_to(self._node, route, self.patience, headers, self._args)
 
     @property
     def patience(self) -> float:
@@ -165,26 +156,20 @@ class _Problem(msgspec.Struct):
     error: str = ""
 
 
-@functools.cache
-def _tls(_certificates: str | None) -> ssl.SSLContext:
-    """To load the certificates takes so long that it would hold up an event loop."""
-    return ssl.create_default_context()
-
-
 def follow(watch: Watch) -> Generator[Any, None, None]:
     while True:
         host, port, tls, request = watch.begin()
         try:
             with contextlib.ExitStack() as stack:
                 link = stack.enter_context(
-                    socket.create_connection((host, port), min(watch.patience, _CONNECT_SECONDS)))
+                    socket.create_connection((host, port), min(watch.patience, CONNECT_SECONDS)))
                 if tls:
                     link = stack.enter_context(tls.wrap_socket(link, server_hostname=host))
                 link.settimeout(watch.patience)
                 link.sendall(request)
                 while watch.is_open:
                     link.settimeout(watch.patience)
-                    watch.feed(link.recv(_READ_BYTES))
+                    watch.feed(link.recv(READ_BYTES))
                     _read_backlog(link, watch)
                     yield from watch.take()
         except OSError as error:
@@ -197,7 +182,7 @@ def _read_backlog(link: socket.socket, watch: Watch) -> None:
     left = _MAX_BACKLOG_BYTES
     with contextlib.suppress(OSError):  # Nothing waits. After any other error, the next read fails, too.
         while watch.is_open and left > 0:
-            watch.feed(data := link.recv(_READ_BYTES))
+            watch.feed(data := link.recv(READ_BYTES))
             left -= len(data)
 
 
@@ -205,8 +190,8 @@ async def follow_async(watch: Watch) -> AsyncGenerator[Any, None]:
     while True:
         host, port, tls, request = watch.begin()
         try:
-            connect = functools.partial(asyncio.open_connection, host, port, ssl=tls, limit=_MAX_BACKLOG_BYTES // 8)
-            reader, writer = await _within(min(watch.patience, _CONNECT_SECONDS), connect)
+            start = functools.partial(_open_stream, host, port, tls, time.monotonic() + watch.patience)
+            reader, writer = await _within(watch.patience, start)
             try:
                 writer.write(request)
                 while watch.is_open:
@@ -218,6 +203,14 @@ async def follow_async(watch: Watch) -> AsyncGenerator[Any, None]:
         except OSError as error:
             watch.lose(error)
         await asyncio.sleep(watch.pause())
+
+
+async def _open_stream(host: str, port: int, tls: ssl.SSLContext | None,
+                       deadline: float) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """A stream also reads while the caller's loop is busy with a value, so that the next value is the newest."""
+    return await asyncio.open_connection(
+        sock=await connect(host, port, deadline), limit=_MAX_BACKLOG_BYTES // 8,
+        ssl=tls, server_hostname=host if tls else None, ssl_handshake_timeout=CONNECT_SECONDS if tls else None)
 
 
 async def _within(seconds: float, start: Callable[[], Awaitable[T]]) -> T:
