@@ -13,7 +13,7 @@ from typing import IO, Any, Literal, TypeVar, get_args, overload
 
 import msgspec
 
-from . import _bytecode, _helper, _money
+from . import _bytecode, _carrier, _helper, _money
 from ._asks import Asks
 from ._conversation import (
     LEVEL_OF_EDITIONS,
@@ -40,7 +40,7 @@ from ._tables import (
     Transaction,
 )
 from ._tracebacks import traceback_of
-from ._types import Function, describe, encode, short_text
+from ._types import Function, describe, short_text
 from ._values import Times, Values
 
 # pyright: reportPrivateUsage=false
@@ -262,17 +262,19 @@ class App:
               note_time: Callable[[], None] = lambda: None) -> bytes:
         kind, name = request.kind, request.name
         if kind == "workflow":
-            return wake(self._describe(kind, name), request.args, request.workflow or Journal(), self._plans,
-                        bool(self._edition))
+            journal = request.workflow or Journal()
+            rules = self._rules(request.level, bool(journal.edition))  # A workflow keeps the rule with which it began.
+            return wake(self._describe(kind, name), request.args, journal, self._plans, rules, bool(self._edition))
         if self._edition and kind != "query" and request.level < LEVEL_OF_EDITIONS:  # An older node ignores the edition.
             raise RuntimeError(f"the edition {self._edition} needs level {LEVEL_OF_EDITIONS}: "
                                "upgrade all nodes, and release the level if you hold it")
         is_checked = kind in ("query", "step") or request.level >= LEVEL_OF_RESULTS
         it = self._describe(kind, name, is_checked)
         is_exact = kind in ("query", "step") or request.level >= _LEVEL_OF_EXACT_TYPES
-        function, values = it.function, Values(self._times, is_exact, is_checked)
+        function, values = it.function, self._rules(request.level, is_exact=is_exact, is_checked=is_checked)
         try:
-            args = it.read_args(request.args, from_text=kind == "query")
+            is_of_client = kind in ("command", "query")
+            args = it.read_args(request.args, kind == "query") if is_of_client else _carrier.read_args(it, request.args)
         except (msgspec.ValidationError, Refused) as error:
             if isinstance(error, Refused) and kind != "step":
                 raise
@@ -284,13 +286,19 @@ class App:
         seed = f"{self._cluster}/{request.index}/{request.work}"
         tx = Transaction(ask, request.time_ms, request.index, seed, self._plans, request.caller,
                          values)
+        if kind == "step":
+            return tx._run(lambda: function(tx, **args), lambda result: _carrier.write_result(it, result, values))
         if kind != "outcome":
             return tx._run(lambda: function(tx, **args), lambda result: it.write_result(result, is_exact))
         text, failure = request.outcome.get("result"), request.outcome.get("error")
         if text == "":  # Only the trial of an upgrade sends that. It cannot know a value of the type.
             text, failure = None, "the effect has no result"
-        result = None if text is None else describe(self._effects[name]).read_result(text)
+        result = None if text is None else _carrier.read_result(describe(self._effects[name]), text.encode())
         return tx._run(lambda: function(tx, Outcome(request.work, result, failure), **args), lambda _: b"null")
+
+    def _rules(self, level: int, may_refuse: bool = True, is_exact: bool = True, is_checked: bool = True) -> Values:
+        is_whole = level >= LEVEL_OF_EDITIONS
+        return Values(self._times, is_exact, is_checked, is_whole, is_whole and may_refuse and bool(self._edition))
 
     def _describe(self, kind: str, name: str, is_checked: bool = True) -> Function:
         found, function = self._functions.get(name, ("", print))
@@ -303,16 +311,16 @@ class App:
         it = None
         try:
             it = self._describe(request.kind, request.name)
-            it.read_args(request.args)
+            _carrier.read_args(it, request.args)
         except Exception as error:  # noqa: BLE001 (The class of an argument can raise anything.)
             return {"error": short_text(f"{it.name}: {error}" if it else str(error))}
         return {}
 
     def _perform(self, request: Request) -> dict[str, Any]:
-        effect = RunningEffect(request)
+        effect = RunningEffect(request, self._rules(request.level))
         try:
             it = self._describe("effect", effect.name)
-            result = it.function(effect, **it.read_args(encode(effect.data)))
+            result = it.function(effect, **_carrier.read_args(it, effect.stored_args))
             if inspect.iscoroutine(result):
                 result = _helper._event_loop.run(result)
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
@@ -323,10 +331,10 @@ class App:
         def answer(end: dict[str, Any]) -> None:
             send(answers, {"id": request.id, **end})
 
-        effect, it = RunningEffect(request), None
+        effect, it = RunningEffect(request, self._rules(request.level)), None
         try:
             it = self._describe("effect", effect.name)
-            args = it.read_args(encode(effect.data))
+            args = _carrier.read_args(it, effect.stored_args)
         except Exception as error:  # noqa: BLE001 (The class of an argument can raise anything.)
             answer({"error": short_text(f"{it.name}: {error}" if it else str(error)), "kind": "unfit",
                     "traceback": traceback_of(error)})

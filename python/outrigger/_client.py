@@ -47,7 +47,7 @@ def refusal(reason: str, scope: dict[str, Any]) -> Refused:
     return named_refusal(name, detail, scope)
 
 
-def named_refusal(name: str, detail: str, scope: dict[str, Any]) -> Refused:
+def refusal_class(name: str, scope: dict[str, Any]) -> Any:
     """Of several classes with this name, it prefers the class in `scope`."""
     kinds = [Refused]
     for kind in kinds:  # The list grows meanwhile.
@@ -55,7 +55,11 @@ def named_refusal(name: str, detail: str, scope: dict[str, Any]) -> Refused:
     named = [kind for kind in kinds
              if kind.__name__ == name and kind not in (Unavailable, CommandFailed)]
     named.sort(key=lambda it: it in (Cancelled, GivenUp, TimedOut))  # A program can have had these names first.
-    own: Any = scope[name] if scope.get(name) in named else (*named, Refused)[0]
+    return scope[name] if scope.get(name) in named else (*named, Refused)[0]
+
+
+def named_refusal(name: str, detail: str, scope: dict[str, Any]) -> Refused:
+    own = refusal_class(name, scope)
     if own.__str__ is not Exception.__str__:  # It may read attributes, which have not travelled.
         own = type(name, (own,), {"__str__": Exception.__str__})
     error: Refused = Exception.__new__(own, detail)  # Its `__init__` can have other parameters.

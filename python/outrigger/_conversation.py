@@ -10,6 +10,7 @@ from typing import IO, Any
 import msgspec
 
 from ._asks import Asks
+from ._attributes import write_attributes
 from ._client import kind_of
 from ._flow import Journal
 from ._helper import Refused
@@ -82,7 +83,8 @@ class Conversation:
         # Work that is refused is dropped. A row that is missing may be a bug. A workflow can handle both.
         is_bug = isinstance(error, NotFound) and request.work and request.kind != "step"
         if isinstance(error, Refused) and not is_bug:
-            return {"refused": short_text(str(error)), "kind": kind_of(error)}
+            data = write_attributes(error) if request.kind == "step" and request.level >= LEVEL_OF_EDITIONS else {}
+            return {"refused": short_text(str(error)), "kind": kind_of(error), **data}
         end = {"error": short_text(self._report(error, request)), "traceback": traceback_of(error)}
         if request.level >= LEVEL_OF_RESULTS and _is_trouble(error):
             end["kind"] = "machine"  # Another node may run it.

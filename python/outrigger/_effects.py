@@ -15,11 +15,13 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
-from ._conversation import LEVEL_OF_EDITIONS, Request, decode
+from . import _carrier
+from ._conversation import Request, decode
 from ._helper import Effect, Refused, Unavailable
 from ._tables import MILLISECOND, QueryFailed
 from ._tracebacks import Tracebacks, members, traceback_of
-from ._types import Function, short_text
+from ._types import Function, encode, short_text
+from ._values import Values
 
 if TYPE_CHECKING:
     import asyncio
@@ -32,11 +34,13 @@ _attempt: contextvars.ContextVar[Attempt] = contextvars.ContextVar("attempt")  #
 class RunningEffect(Effect):
     """What the function of an effect gets. A program can send `vars(effect)` to its receiver, so the rest is in slots."""
 
-    __slots__ = ("_deadline", "_stop_file", "level")
+    __slots__ = ("_deadline", "_stop_file", "rules", "stored_args")
 
-    def __init__(self, request: Request) -> None:
+    def __init__(self, request: Request, rules: Values) -> None:
         super().__init__(decode(request.effect), request.attempt)
-        self.level, self._stop_file = request.level, request.stop_file
+        self.stored_args, self.rules, self._stop_file = encode(self.data), rules, request.stop_file
+        if isinstance(self.data, dict):
+            self.data.pop(_carrier.NOTES, None)
         self._deadline = math.inf if request.timeout_ms is None else time.monotonic() + request.timeout_ms / 1000
 
     @property
@@ -60,9 +64,9 @@ def limits(at_once: int | None, per_second: float | None, timeout: timedelta | N
 def success(function: Function, effect: RunningEffect, result: object) -> dict[str, Any]:
     """Returns the answer for an effect that has returned."""
     try:
-        return {"result": function.write_result(result).decode()}
-    except (TypeError, ValueError, Refused) as error:  # Another try would repeat the effect.
-        if effect.level >= LEVEL_OF_EDITIONS:
+        return {"result": _carrier.write_result(function, result, effect.rules).decode()}
+    except Exception as error:  # noqa: BLE001 (Another try would repeat the effect.)
+        if effect.rules.is_whole:
             return {"error": short_text(str(error)), "kind": "result"}
         return {"result": {"refused": short_text(f"done, but {error}")}}
 

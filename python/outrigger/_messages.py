@@ -3,23 +3,12 @@
 from __future__ import annotations
 
 import dataclasses
-import functools
 from typing import Any
 
 import msgspec
 
-from ._types import Function
-
-_read_names = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
-
-
-@functools.cache
-def _carrier(kind: type) -> Function:
-    """Returns a function whose only argument is such a message."""
-    def carry(message: Any) -> None: ...
-
-    carry.__name__, carry.__annotations__ = kind.__name__, {"message": kind}
-    return Function(carry, 0)
+from ._carrier import carrier_of, read_value, write_value
+from ._values import Values
 
 
 def message_name(kind: object) -> str:
@@ -30,12 +19,10 @@ def message_name(kind: object) -> str:
                     f"or a pydantic model, not {kind!r}")
 
 
-def write_message(message: Any) -> msgspec.Raw:
+def write_message(message: Any, rules: Values) -> msgspec.Raw:
     kind: type = type(message)
-    json = _carrier(kind).write_args((message,), {})
-    _carrier(kind).read_args(json)  # The sender sees a mistake, and not the workflow.
-    return _read_names(json)["message"]
+    return msgspec.Raw(write_value(carrier_of(kind, kind, kind.__name__, "message"), message, rules))
 
 
 def read_message(kind: type, json: bytes) -> Any:
-    return _carrier(kind).read_args(b'{"message":%b}' % json)["message"]
+    return read_value(carrier_of(kind, kind, kind.__name__, "message"), json)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import functools
 import json
+import types
 import typing
-from collections import deque
+from collections import Counter, deque
 from typing import Any, Literal
 
 import msgspec
@@ -19,20 +21,25 @@ REFERENCE = "#/components/schemas/{name}"
 
 
 class Modelled:
-    def __init__(self, kind: Any, place: str) -> None:
+    def __init__(self, kind: Any, place: str, config: Any = None) -> None:
         import pydantic
 
         try:
-            self._adapter: Any = pydantic.TypeAdapter(kind)
+            self._adapter: Any = pydantic.TypeAdapter(kind, config=config)
         except pydantic.PydanticUserError as error:
             raise TypeError(f"{place or kind} has a pydantic model, so pydantic must know all of its type, and it knows "
                             f"no msgspec.Struct: {str(error).splitlines()[0]}") from None
         self._kind, self._place = kind, place
-        self._is_written_otherwise = any(map(_output_names, Survey(kind).models))
+        found = Survey(kind)
+        self._is_written_otherwise = any(map(_output_names, found.models))
+        self.is_ambiguous = any(map(_is_ambiguous, found.records))
+        self._excludes = any(_is_excluded(it) for record in found.records for it in record.__pydantic_fields__.values())
 
-    def read(self, text: Any) -> Any:
+    def read(self, text: Any, by_name: bool = False) -> Any:
+        """`by_name`: no key is an alias. That matters only if an alias is the name of another field."""
         with as_msgspec(self._place):
-            value = self._adapter.validate_json(text if isinstance(text, str) else bytes(text), by_name=True)
+            value = self._adapter.validate_json(text if isinstance(text, str) else bytes(text), by_name=True,
+                                                by_alias=False if by_name and self.is_ambiguous else None)
             return _with_checked_tables(value)
 
     def read_result(self, text: Any) -> Any:
@@ -42,6 +49,17 @@ class Modelled:
         """For a row of SQL, which has only a few types."""
         with as_msgspec(self._place):
             return _with_checked_tables(self._adapter.validate_python(value, strict=False, by_name=True))
+
+    def convert_stored(self, value: Any) -> Any:
+        """For the JSON of a column. We write the names of the fields, but SQL may have written their aliases."""
+        text = msgspec.json.encode(value)
+        with contextlib.suppress(ValueError):
+            read = self.read(text, by_name=True)
+            others = _keys(value) - _keys(json.loads(self.write_whole(read)))
+            if not any(it in others for kind in Survey(self._kind).records for name in kind.__pydantic_fields__
+                       for it in json_names(kind, name)):
+                return read
+        return value
 
     def write_result(self, value: Any) -> bytes:
         """As in FastAPI, any object with the attributes will do, and only the declared ones are written."""
@@ -70,6 +88,11 @@ class Modelled:
             text = pydantic_core.to_json(_revealed(json.loads(text), plain), bytes_mode=bytes_mode)
         return bytes(text)
 
+    def write_whole(self, value: Any, has_unset: bool = True) -> bytes:
+        """Like `write_input`, and with the fields that clients do not get."""
+        text = self.write_input(value, None if has_unset else _untouched(value))
+        return msgspec.json.encode(_with_excluded(json.loads(text), value, has_unset)) if self._excludes else text
+
     def write_argument(self, value: Any) -> bytes:
         """The receiver gets an equal value, and where possible can still tell which fields were set."""
         for left_out in (_untouched(value), None):
@@ -95,7 +118,7 @@ class Modelled:
         return typing.Annotated[msgspec.Raw, msgspec.Meta(extra_json_schema=schema)]
 
 
-def _is_table(value: Any) -> bool:
+def is_table(value: Any) -> bool:
     return bool(getattr(value, "model_config", {}).get("table"))
 
 
@@ -118,7 +141,7 @@ def _load(value: Any) -> None:
 
 def _with_checked_tables(value: Any) -> Any:
     """SQLModel checks nothing when it creates a model with `table=True`."""
-    if _is_table(value):
+    if is_table(value):
         return type(value).model_validate({it: getattr(value, it) for it in value.model_fields_set})
     changed = {at: new for at, item in _items(value) if (new := _with_checked_tables(item)) is not item}
     if isinstance(value, tuple) and changed:
@@ -178,6 +201,57 @@ def _revealed(written: Any, value: Any) -> Any:
     return [*map(_revealed, written, value)]
 
 
+def _is_excluded(field: Any) -> bool:
+    return bool(field.exclude or getattr(field, "exclude_if", None))
+
+
+def _with_excluded(written: Any, value: Any, has_unset: bool) -> Any:
+    """Returns the JSON that pydantic has written for a value, with the fields that it has left out."""
+    if getattr(value, "__pydantic_root_model__", False):
+        return _with_excluded(written, value.root, has_unset)
+    if isinstance(value, (dict, list, tuple, set, frozenset, deque)):
+        if isinstance(written, dict if isinstance(value, dict) else list) and len(written) == len(value):
+            for at, it in zip(written, value.values()) if isinstance(value, dict) else enumerate(value):
+                written[at] = _with_excluded(written[at], it, has_unset)
+    elif isinstance(written, dict):
+        fields = getattr(type(value), "__pydantic_fields__", {})
+        for name, it in _items(value):
+            if name in written:
+                written[name] = _with_excluded(written[name], it, has_unset)
+            elif name in fields and _is_excluded(fields[name]) and (has_unset or name not in _untouched(value)):
+                with contextlib.suppress(TypeError, ValueError):  # It may be excluded because JSON cannot hold it.
+                    [written[name]] = json.loads(_of_field(value.__class__, name).write_whole((it,), has_unset))
+    return written
+
+
+@functools.lru_cache(maxsize=1024)
+def _of_field(kind: Any, name: str) -> Modelled:
+    """It takes the value in a tuple, because a model as the whole type would refuse the configuration of `kind`."""
+    config = getattr(kind, "model_config", None) or getattr(kind, "__pydantic_config__", None)
+    return Modelled(types.GenericAlias(tuple, fields_of(kind)[name]), name, config)
+
+
+def json_names(kind: Any, name: Any) -> list[str]:
+    """Returns the keys by which pydantic reads or writes a field, other than its name."""
+    if (field := getattr(kind, "__pydantic_fields__", {}).get(name)) is None:
+        return []
+    aliases = [*getattr(field.validation_alias, "choices", [field.validation_alias]), field.serialization_alias]
+    return [key for it in aliases if (key := getattr(it, "path", [it])[0]) not in (None, name)]
+
+
+def _is_ambiguous(kind: Any) -> bool:
+    """Whether an alias is the name of another field."""
+    return any(it in kind.__pydantic_fields__ for name in kind.__pydantic_fields__ for it in json_names(kind, name))
+
+
+def _keys(value: Any) -> Counter[str]:
+    """Counts the keys of JSON, at any depth."""
+    found = Counter(value.keys() if isinstance(value, dict) else ())
+    for _, it in _items(value):
+        found.update(_keys(it))
+    return found
+
+
 def _output_names(kind: Any) -> dict[str, str | None]:
     """Returns the names that a model writes but does not read, each with its field. A computed one has none."""
     names: dict[str, str | None] = {
@@ -221,3 +295,8 @@ def as_output(value: Any) -> Any:
 def as_stored(value: Any) -> Any:
     """Lets msgspec write a model for SQL, from where the same value must come back."""
     return json.loads(_of_class(value.__class__).write_input(value))
+
+
+def as_stored_whole(value: Any) -> Any:
+    """Like `as_stored`, and with the fields that clients do not get."""
+    return json.loads(_of_class(value.__class__).write_whole(value))

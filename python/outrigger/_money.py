@@ -37,9 +37,13 @@ def strictness(is_strict: bool) -> Iterator[None]:
 def warn(problem: str) -> None:
     if _is_strict.get():
         raise TypeError(problem)
+    tell(problem)
+    warnings.warn(problem, FloatWarning, stacklevel=1)
+
+
+def tell(problem: str) -> None:
     if problem not in untold and len(untold) < _MAX_UNTOLD:
         untold.append(problem)
-    warnings.warn(problem, FloatWarning, stacklevel=1)
 
 
 def check_values(statement: str, values: Sequence[Any], schema: Callable[[], str]) -> None:

@@ -12,13 +12,15 @@ from typing import Any
 
 import msgspec
 
-from . import _steps
+from . import _carrier, _steps
+from ._attributes import write_attributes
 from ._client import kind_of
 from ._flow import Flow, Journal, Step, Wait
 from ._helper import Refused
 from ._tracebacks import members
 from ._traps import NO_STEP, Mistake, Traps, place
 from ._types import Function, encode, short_text
+from ._values import Values
 
 # pyright: reportPrivateUsage=false
 
@@ -26,26 +28,26 @@ _GROUPS = ("all", "first")
 _PLAIN = frozenset(("call", "effect", "sleep", "receive", "child"))
 
 
-def wake(function: Function, args: msgspec.Raw, journal: Journal, plans: _steps.Plans,
+def wake(function: Function, args: msgspec.Raw, journal: Journal, plans: _steps.Plans, rules: Values,
          has_edition: bool = False) -> bytes:
     """Returns the `value` for the node. It raises no `Refused`: that of the workflow is in the value."""
     had_asyncio = "asyncio" in sys.modules
-    answer = _Replay(function, Flow(journal, has_edition), plans).run(args)
+    answer = _Replay(function, Flow(journal, has_edition), plans, rules).run(args)
     if not had_asyncio and "asyncio" in sys.modules:  # The workflow has imported it, so it had no trap.
-        answer = _Replay(function, Flow(journal, has_edition), plans).run(args)
+        answer = _Replay(function, Flow(journal, has_edition), plans, rules).run(args)
     return answer
 
 
 class _Replay:
-    def __init__(self, function: Function, flow: Flow, plans: _steps.Plans) -> None:
-        self._function, self._plans, self._flow = function, plans, flow
+    def __init__(self, function: Function, flow: Flow, plans: _steps.Plans, rules: Values) -> None:
+        self._function, self._plans, self._flow, self._rules = function, plans, flow, rules
         self._outside = sys.exc_info()[1]  # A test can call its `Sandbox` inside `except`.
         self._mistakes: list[Mistake] = []
         self._body: Any = None  # The coroutine. No variable may hold it: see `_close`.
 
     def run(self, json: msgspec.Raw) -> bytes:
         try:
-            args = self._function.read_args(json)
+            args = _carrier.read_args(self._function, json)
         except (msgspec.ValidationError, Refused) as error:
             raise self._mistake(f"its stored arguments do not fit its parameters: {error}") from None
         with Traps(self._flow, self._mistakes):
@@ -75,7 +77,7 @@ class _Replay:
                     continue
             steps = self._take(asked)
             if asked._kind == "again":
-                return {"again": self._checked(asked, _steps.write_args, self._function, asked)}
+                return {"again": self._checked(asked, _steps.write_args, self._function, asked, self._rules)}
             if not steps:
                 value = ()
                 continue
@@ -124,7 +126,7 @@ class _Replay:
         return True
 
     def _wait(self, asked: Step[Any], steps: tuple[Step[Any], ...]) -> dict[str, Any]:
-        written = [self._checked(it, _steps.write, it, self._plans) for it in steps]
+        written = [self._checked(it, _steps.write, it, self._plans, self._rules) for it in steps]
         wait = {"first": asked._kind == "first", "steps": written}
         if self._flow._journal.edition:
             wait["compensates"] = self._follows_refusal(asked._handled)
@@ -144,12 +146,12 @@ class _Replay:
         if asked._kind == "all":
             for step, stored in zip(steps, wait.steps):
                 if stored.refused:
-                    return None, _steps.read_refusal(step, stored.refused)
+                    return None, _steps.read_refusal(step, stored.refused, self._rules)
             return tuple(self._checked(it, _steps.read_value, it, stored) for it, stored in zip(steps, wait.steps)), None
         at = wait.winner or 0
         step, stored = steps[at], wait.steps[at]
         if stored.refused:
-            return None, _steps.read_refusal(step, stored.refused)
+            return None, _steps.read_refusal(step, stored.refused, self._rules)
         value = self._checked(step, _steps.read_value, step, stored)
         return (at, value) if wait.first else value, None
 
@@ -159,8 +161,13 @@ class _Replay:
             raise end
         if self._mistakes or isinstance(end, (StopIteration, Refused)):
             self._raise_mistakes(end if self._mistakes else None)
+        has_reader = self._flow._journal.is_child  # The end of another workflow is only for clients.
         if isinstance(end, Refused):
-            return {"refused": {"kind": kind_of(end), "detail": short_text(str(end))}}
+            data = write_attributes(end) if has_reader and self._rules.is_whole else {}
+            return {"refused": {"kind": kind_of(end), "detail": short_text(str(end)), **data}}
+        if isinstance(end, StopIteration) and has_reader:
+            json = self._checked("return", _carrier.write_result, self._function, end.value, self._rules, True)
+            return {"result": msgspec.Raw(json)}
         if isinstance(end, StopIteration):
             return {"result": msgspec.Raw(self._checked("return", self._function.write_result, end.value))}
         if isinstance(end, Exception):

@@ -13,9 +13,10 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 import msgspec
 
+from . import _carrier
 from ._app import App
 from ._client import Caller, refusal
-from ._conversation import Request, read_request, send
+from ._conversation import LEVEL_OF_EDITIONS, Request, read_request, send
 from ._helper import Effect
 from ._tables import EPOCH, MILLISECOND, Reader, Transaction, Workflow
 from ._types import encode
@@ -87,7 +88,7 @@ class Sandbox(Caller):
             self._order(execute=[request["sql"], request["values"]])
             return msgspec.json.decode(self._last["value"])
 
-        return SandboxConnection(Reader(ask, 0, Values(self._app._times)))
+        return SandboxConnection(Reader(ask, 0, self._app._rules(LEVEL_OF_EDITIONS)))
 
     @property
     def now(self) -> datetime:
@@ -100,14 +101,15 @@ class Sandbox(Caller):
     @property
     def effects(self) -> list[Effect]:
         """The effects that wait, the oldest first. `data` has their arguments."""
-        return [Effect({**it, "data": self._effect(it["name"]).read_args(it["args"].encode())}, 1)
+        return [Effect({**it, "data": _carrier.read_args(self._effect(it["name"]), it["args"].encode())}, 1)
                 for it in self._last["effects"]]
 
     def finish(self, effect: Effect, result: object = None, error: str | None = None) -> None:
         """Ends an effect, as if it had returned `result`, or was given up with `error`."""
         if all(it["id"] != effect.id for it in self._last["effects"]):
             raise ValueError(f"{effect} does not wait")
-        text = self._effect(effect.name).write_result(result).decode() if error is None else None
+        rules = self._app._rules(LEVEL_OF_EDITIONS)
+        text = _carrier.write_result(self._effect(effect.name), result, rules).decode() if error is None else None
         self._order(finish={"effect": effect.id, "result": text, "error": error})
 
     def workflow(self, id: str) -> Workflow | None:

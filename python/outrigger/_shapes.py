@@ -7,6 +7,7 @@ right answers, such as 1 for a float.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import Any
 
 import msgspec
@@ -21,6 +22,15 @@ _decode = msgspec.json.Decoder(float_hook=lambda it: msgspec.Raw(it.encode())).d
 
 def as_declared(json: bytes, kind: info.Type, with_defaults: bool) -> bytes:
     """Returns the same object if it has the right fields."""
+    return _shaped(json, kind, lambda it: with_defaults and not _omits_defaults(it))
+
+
+def as_whole(json: bytes, kind: info.Type) -> bytes:
+    """Like `as_declared`, and with the defaults that `omit_defaults` has left out, because a new version can change them."""
+    return _shaped(json, kind, _omits_defaults)
+
+
+def _shaped(json: bytes, kind: info.Type, with_defaults: Callable[[Any], bool]) -> bytes:
     if json[:1] not in b"[{" or isinstance(kind, (info.AnyType, info.RawType)):
         return json
     shaped = _shape(value := _decode(json), kind, with_defaults)
@@ -36,7 +46,7 @@ def alternatives(kind: info.Type) -> list[info.Type]:
     return [kind]
 
 
-def _shape(value: Any, kind: info.Type, with_defaults: bool) -> Any:
+def _shape(value: Any, kind: info.Type, with_defaults: Callable[[Any], bool]) -> Any:
     """Leaves a value alone that is not of the type: the reader refuses it."""
     if type(value) not in _CONTAINERS or type(value) is dict and _is_plain_row(value, kind):
         return value
@@ -59,7 +69,7 @@ def _shape(value: Any, kind: info.Type, with_defaults: bool) -> Any:
         if (name := field.encode_name) in value:
             fields[name] = _shape(value[name], field.type, with_defaults)
         # Not from a factory: each node could get another value.
-        elif with_defaults and _has_json(field.default) and not _omits_defaults(it):
+        elif with_defaults(it) and _has_json(field.default):
             fields[name] = field.default
     return {**value, **fields} if keeps_others else fields
 

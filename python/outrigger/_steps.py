@@ -7,12 +7,13 @@ from typing import Any
 
 import msgspec
 
-from ._client import named_refusal
+from . import _attributes, _carrier
 from ._flow import Refusal, Step, StoredStep, Wait
 from ._helper import Refused
 from ._messages import message_name, read_message
-from ._tables import MILLISECOND, Cancelled, GivenUp, TimedOut
+from ._tables import MILLISECOND, Cancelled, GivenUp, TimedOut, outcome_of
 from ._types import Function, describe
+from ._values import Values
 
 # pyright: reportPrivateUsage=false
 
@@ -37,8 +38,9 @@ def usual_value(step: Step[Any], wait: Wait, plans: Plans) -> Any:
             return UNUSUAL
         function = describe(step._target, 1, True)
         values = dict(zip(function.positional, args), **kwargs)
-        if len(values) == len(args) + len(kwargs) and _encode(values) == bytes(stored.args):
-            return function.read_result(bytes(stored.value))
+        new, old = _encode(values), bytes(stored.args)
+        if len(values) == len(args) + len(kwargs) and (new == old or _carrier.begins_with(old, new)):
+            return _carrier.read_result(function, bytes(stored.value))
     except Exception:  # noqa: BLE001, S110
         pass
     return UNUSUAL
@@ -48,13 +50,14 @@ def matches(step: Step[Any], stored: StoredStep, plans: Plans) -> bool:
     """Durations are not compared, so that a version can change them."""
     if step._kind != stored.kind or _name(step, plans) != stored.name:
         return False
-    return step._kind not in _FUNCTIONS or _has_same_args(describe(step._target, 1, True), step, stored)
+    return step._kind not in _FUNCTIONS or _carrier.has_args(
+        describe(step._target, 1, True), step._args, step._kwargs, bytes(stored.args))
 
 
-def write(step: Step[Any], plans: Plans) -> dict[str, Any]:
+def write(step: Step[Any], plans: Plans, rules: Values) -> dict[str, Any]:
     written: dict[str, Any] = {"kind": step._kind, "name": _name(step, plans), "args": {}}
     if step._kind in _FUNCTIONS:
-        written["args"] = write_args(describe(step._target, 1, True), step)
+        written["args"] = write_args(describe(step._target, 1, True), step, rules, outcome_of(plans[step._target], plans))
     elif step._args:
         if not isinstance(delay := step._args[0], timedelta):
             raise TypeError(f"it needs a timedelta, such as timedelta(seconds=30), not {delay!r}")
@@ -65,10 +68,8 @@ def write(step: Step[Any], plans: Plans) -> dict[str, Any]:
     return written
 
 
-def write_args(function: Function, step: Step[Any]) -> msgspec.Raw:
-    json = function.write_args(step._args, step._kwargs)
-    function.read_args(json)  # A mistake shows here, and not when the step runs.
-    return msgspec.Raw(json)
+def write_args(function: Function, step: Step[Any], rules: Values, outcome: Any = None) -> msgspec.Raw:
+    return msgspec.Raw(_carrier.write_args(function, step._args, step._kwargs, rules, outcome))
 
 
 def read_value(step: Step[Any], stored: StoredStep) -> Any:
@@ -77,7 +78,7 @@ def read_value(step: Step[Any], stored: StoredStep) -> Any:
     try:
         if step._kind == "receive":
             return read_message(step._target, bytes(stored.value))
-        return describe(step._target, 1, True).read_result(bytes(stored.value))
+        return _carrier.read_result(describe(step._target, 1, True), bytes(stored.value))
     except Exception as error:  # noqa: BLE001 (The class of a result can raise anything.)
         if step._kind == "receive":
             raise TypeError(f"the message does not fit its type: {error}. Correct the message, or if the workflow "
@@ -86,11 +87,12 @@ def read_value(step: Step[Any], stored: StoredStep) -> Any:
                         "Choose a type that can also read the old results") from None
 
 
-def read_refusal(step: Step[Any], refused: Refusal) -> Refused:
+def read_refusal(step: Step[Any], refused: Refusal, rules: Values) -> Refused:
     # A command or a child can raise a class of the program that has the name of one of ours.
     if refused.kind == "Cancelled" or refused.kind in _OF_THE_NODE and step._kind not in ("call", "child"):
         return _OF_THE_NODE[refused.kind](refused.detail)
-    return named_refusal(refused.kind, refused.detail, getattr(step._target, "__globals__", {}))
+    return _attributes.read_refusal(refused.kind, refused.detail, refused.data, getattr(step._target, "__globals__", {}),
+                                    rules.is_strict)
 
 
 def _name(step: Step[Any], plans: Plans) -> str:
@@ -105,17 +107,3 @@ def _name(step: Step[Any], plans: Plans) -> str:
         if key in plan:
             raise TypeError(f"{name} has {own}, so write flow.{kind}({name}, …)")
     raise TypeError(f"it needs a function with {decorator}, and then its arguments, but has got {name}")
-
-
-def _has_same_args(function: Function, step: Step[Any], stored: StoredStep) -> bool:
-    """A new argument with a default matches, and so does another order of keys or of a set."""
-    json = function.write_args(step._args, step._kwargs)
-    if msgspec.Raw(json) == stored.args:
-        return True
-    new = function.read_args(json)
-    try:
-        old = function.read_args(stored.args)
-    except (msgspec.ValidationError, Refused):
-        return False
-    # Not every class can compare its objects.
-    return old == new or function.write_args((), old, "deterministic") == function.write_args((), new, "deterministic")

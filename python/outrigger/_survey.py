@@ -61,6 +61,7 @@ class Survey:
     def __init__(self, kind: Any) -> None:
         self.models: list[type] = []
         self.constraints: list[Any] = []
+        self.records: list[Any] = []  # The classes whose fields are those of pydantic.
         self._of_msgspec: list[Any] = []
         self._seen: set[Any] = set()
         self._add(kind)
@@ -75,6 +76,7 @@ class Survey:
         elif (isinstance(base, type) or named_type(base)) and base not in self._seen:
             self._seen.add(base)
             self.models += [base] * is_model(base)
+            self.records += [base] * hasattr(base, "__pydantic_fields__")
             inner += fields_of(base).values() if isinstance(base, type) else [named_type(base)]
         for it in inner:
             self._add(it)

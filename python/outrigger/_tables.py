@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol
 
 import msgspec
 
+from . import _carrier
 from ._asks import Asks
 from ._helper import Effect, Refused
 from ._messages import message_name, write_message
@@ -184,7 +185,8 @@ class Reader:
 
     def workflow(self, id: str) -> Workflow | None:
         """Returns None if no workflow has this id, or if the workflow has ended and was deleted."""
-        return msgspec.convert(self._answer({"workflow": _workflow_id(id)})["value"], Workflow | None)
+        found = self._answer({"workflow": _workflow_id(id)})["value"]
+        return msgspec.convert(found and {**found, "result": _carrier.as_shown(found["result"])}, Workflow | None)
 
     def _rows(self, statement: str, values: Any) -> tuple[list[str], list[tuple[Any, ...]]]:
         answer = self._execute(statement, values)
@@ -341,7 +343,8 @@ class Transaction(Reader):
 
     def send(self, id: str, message: object) -> None:
         """Gives a dataclass or a model to the next `flow.receive` of its class. Refuses with `NoWorkflow`."""
-        self._request({"send": message_name(type(message)), "to": _workflow_id(id), "args": write_message(message)})
+        self._request({"send": message_name(type(message)), "to": _workflow_id(id),
+                       "args": write_message(message, self._values)})
 
     def cancel_workflow(self, id: str) -> bool:
         """Raises `Cancelled` in a workflow, once. False if it has ended, does not exist, or was cancelled before."""
@@ -352,10 +355,14 @@ class Transaction(Reader):
         if kind not in (plan := self._plans.get(function, {})):
             decorator = "workflow" if kind == "start" else kind
             raise TypeError(f"{getattr(function, '__name__', function)} needs @app.{decorator}")
-        json = describe(function, 1, self._values.is_checked).write_args(
-            args, kwargs, is_exact=self._values.is_exact)
-        describe(function, 1, self._values.is_checked).read_args(json)  # A mistake shows now, and not when it is due.
+        json = _carrier.write_args(describe(function, 1, self._values.is_checked), args, kwargs, self._values,
+                                   outcome_of(plan, self._plans))
         return str(self._request({**plan, **more, "args": msgspec.Raw(json)})["value"])
+
+
+def outcome_of(plan: dict[str, Any], plans: dict[Any, dict[str, Any]]) -> Any:
+    """Returns the outcome function of an effect, if it has one."""
+    return next(it for it in plans if it.__name__ == plan["then"]) if "then" in plan else None
 
 
 def _checked(answer: Any) -> Any:

@@ -16,11 +16,11 @@ import msgspec
 from ._constraints import Check, checker
 from ._helper import Refused
 from ._models import Modelled, as_output
-from ._shapes import as_declared
+from ._shapes import as_declared, as_whole
 from ._survey import Survey, is_field
 
 _encode = msgspec.json.Encoder(enc_hook=as_output).encode
-_read_names = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+read_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _RESULT = "return"  # No argument has this name.
 
 
@@ -90,13 +90,17 @@ class Function:
         self.schemas: dict[str, Any] = {}  # Of its models.
         self._models: dict[str, Modelled] = {}
         self._constrained: dict[str, Check] = {}
-        self._defaults: dict[str, Callable[[], Any]] = {}  # Of the arguments with models.
+        self.defaults: dict[str, Callable[[], Any]] = {}
+        self.factories: dict[str, Any] = {}  # Of the defaults that are a `Field(…)`.
         hints = typing.get_type_hints(function, include_extras=True)
         fields = [self._field(it, hints.get(it.name, Any)) for it in parameters[given:]]
         self.args_type = msgspec.defstruct(
             f"{self.name}_arguments", fields, kw_only=True, forbid_unknown_fields=True)
-        self.result_type: Any = self._for_msgspec(_RESULT, hints.get("return", Any))
+        self.declared_result = hints.get("return", Any)
+        self.result_type: Any = self._for_msgspec(_RESULT, self.declared_result)
         self._result_model, self._result_check = self._models.pop(_RESULT, None), self._constrained.pop(_RESULT, None)
+        self.has_validators = bool(self._models or self._constrained)
+        self.is_ambiguous = any(it.is_ambiguous for it in self._models.values())  # An alias is another field's name.
         self._args = msgspec.json.Decoder(self.args_type)
         self._args_from_text = msgspec.json.Decoder(self.args_type, strict=False)
         self.read_result: Callable[[Any], Any] = (
@@ -112,10 +116,12 @@ class Function:
             kind = typing.Annotated[(kind, *it.default.metadata)] if it.default.metadata else kind
             make = functools.partial(it.default.get_default, call_default_factory=True)
             default = it.empty if it.default.is_required() else msgspec.field(default_factory=make)
+            self.factories[it.name] = it.default.default_factory
         kind = self._for_msgspec(it.name, kind)
-        if it.name in self._models and default is not it.empty:
-            self._defaults[it.name], default = make, msgspec.field(default_factory=msgspec.Raw)
-        return (it.name, kind) if default is it.empty else (it.name, kind, default)
+        if default is it.empty:
+            return it.name, kind
+        self.defaults[it.name] = make
+        return it.name, kind, msgspec.field(default_factory=msgspec.Raw) if it.name in self._models else default
 
     def _for_msgspec(self, name: str, kind: Any) -> Any:
         """Notes what pydantic must do for an argument or the result. Returns the type that msgspec reads."""
@@ -140,14 +146,23 @@ class Function:
         json = encode_exactly(values, order)
         return as_declared(json, self._args_info, with_defaults=False) if is_exact else json
 
-    def read_args(self, json: Any, from_text: bool = False) -> dict[str, Any]:
+    def write_whole(self, values: dict[str, Any], has_unset: bool = True, order: Any = None) -> dict[str, msgspec.Raw]:
+        """Writes all fields of these arguments, for `read_args` with `by_name`. `has_unset`: also those with their default."""
+        values = {**values}
+        for name in self._models.keys() & values.keys():
+            check_finite(values[name])
+            values[name] = msgspec.Raw(self._models[name].write_whole(values[name], has_unset))
+        json = encode_exactly(values, order)
+        return read_members(as_whole(json, self._args_info) if has_unset else as_declared(json, self._args_info, False))
+
+    def read_args(self, json: Any, from_text: bool = False, by_name: bool = False) -> dict[str, Any]:
         args = msgspec.structs.asdict((self._args_from_text if from_text else self._args).decode(json))
         for name, model in self._models.items():
-            args[name] = model.read(args[name]) if len(args[name]) else self._defaults[name]()
+            args[name] = model.read(args[name], by_name) if len(args[name]) else self.defaults[name]()
         if b"nan" in (text := bytes(json).lower()) or b"inf" in text or b"\\u" in text:
             check_finite(args)
         if self._constrained:  # As in pydantic, a default is not checked.
-            for name in self._constrained.keys() & _read_names(json).keys():
+            for name in self._constrained.keys() & read_members(json).keys():
                 args[name] = self._constrained[name](args[name], name)
         return args
 

@@ -12,12 +12,14 @@ import re
 import typing
 from collections.abc import Callable
 from datetime import datetime, timezone
+from types import GenericAlias
 from typing import Any, Literal
 
 import msgspec
 from msgspec import inspect as info
 
-from ._models import Modelled, as_stored
+from ._differences import Differences, place_of
+from ._models import Modelled, as_stored, as_stored_whole
 from ._money import warn
 from ._shapes import alternatives
 from ._survey import Survey, is_model
@@ -26,6 +28,7 @@ from ._types import InvalidValue, check_finite, encode
 Times = Literal["sqlite", "rfc3339"]
 _SPECIAL: dict[Any, Callable[[Any], Any]] = {"int": int, "float": float, "base64": base64.b64decode}
 _WITHOUT_ZONE = re.compile(r"\d{4}-\d\d-\d\d[ Tt]\d\d:\d\d:\d\d(\.\d+)?")
+_OF_PLAIN_JSON = (type(None), bool, int, float, str)
 _BYTES = (info.BytesType, info.ByteArrayType, info.MemoryViewType)
 _OF_JSON = (info.CollectionType, info.DictType, info.TupleType, info.NamedTupleType, info.StructType,
             info.DataclassType, info.TypedDictType)
@@ -38,6 +41,8 @@ class Values:
     times: Times | None = None
     is_exact: bool = True  # False for an entry that 0.1.12 or earlier may have applied.
     is_checked: bool = True  # False for an entry that each node runs.
+    is_whole: bool = False  # From level 13 on, all nodes can read what `_carrier` writes.
+    is_strict: bool = False  # With the edition, a value that would arrive as another value is refused.
 
     def to_sql(self, value: Any) -> Any:
         if value is None or type(value) in (int, str, bool):
@@ -52,13 +57,37 @@ class Values:
             return self._time(value)
         if hasattr(value, "get_secret_value"):
             return self.to_sql(value.get_secret_value())
-        plain = msgspec.to_builtins(value, enc_hook=as_stored)
+        plain = msgspec.to_builtins(value, enc_hook=as_stored_whole if self.is_whole else as_stored)
         if isinstance(plain, (list, tuple, dict)):
             check_finite(value)
+            if self.is_strict:
+                self._check_column(value)
             return encode(plain).decode()
         if not isinstance(plain, (int, float, str)):
             raise TypeError(f"SQL has no {type(value).__name__}: pass each value by itself, or JSON text")
         return plain
+
+    def _check_column(self, value: Any) -> None:
+        """SQL reads this JSON, so it can have no notes. Only a class with fields tells as what type it will be read."""
+        if type(value) in _OF_PLAIN_JSON:
+            return
+        if isinstance(value, (dict, list, tuple, set, frozenset)):
+            for it in [*value, *value.values()] if isinstance(value, dict) else value:
+                self._check_column(it)
+            return
+        kind, found = type(value), Differences()
+        text = encode(msgspec.to_builtins([value], enc_hook=as_stored_whole)).decode()
+        try:
+            [([read],)] = self.from_rows(GenericAlias(tuple, GenericAlias(list, kind)), ["value"], [(text,)])
+        except ValueError as error:
+            raise TypeError(f"a {kind.__name__} could not be read from its JSON column: {error}") from None
+        found.compare(value, read, (kind.__name__,), may_fix=True)
+        if found.losses:
+            raise TypeError(f"in a JSON column, {found.losses[0]}")
+        if found.fixes:
+            raise TypeError(f"a JSON column would change {place_of(found.fixes[0][0])}. It keeps no zone, no private attribute, "
+                            "and nothing that a validator or __post_init__ changes again. Convert a time with "
+                            "astimezone(timezone.utc), and give whatever else you need a plain field")
 
     def _time(self, value: datetime) -> str:
         if has_zone := value.utcoffset() is not None:
@@ -107,8 +136,9 @@ def _reader(rules: Values, kind: Any, columns: tuple[str, ...]) -> Callable[[Any
         raise TypeError(f"{kind} takes one column, and the statement has {len(columns)}")
     model = Modelled(kind, "") if Survey(kind).models else None
     described = None if model else info.type_info(kind)
-    kinds = [_type_at(described, it) if described else _type_beside_model(kind, it) for it in places]
-    texts = [(at, read) for at, it in enumerate(kinds) if (read := _text_reader(rules, it, columns[at]))]
+    declared = [_declared_at(kind, it) if model else Any for it in places]
+    kinds = [_type_at(described, it) for it in places] if described else [*map(_type_beside_model, declared)]
+    texts = [(at, read) for at, it in enumerate(kinds) if (read := _text_reader(rules, it, columns[at], declared[at]))]
     exact = [at for at, it in enumerate(kinds) if any(isinstance(one, info.DecimalType) for one in alternatives(it))]
 
     def convert(row: Any) -> Any:
@@ -148,8 +178,8 @@ def _type_at(kind: Any, place: str | int | None) -> info.Type:
     return kinds.get(place, getattr(kind, "value_type", getattr(kind, "item_type", info.AnyType())))
 
 
-def _type_beside_model(kind: Any, place: str | int | None) -> info.Type:
-    """Like `_type_at`, for a type that msgspec cannot describe. A model counts as an object."""
+def _declared_at(kind: Any, place: str | int | None) -> Any:
+    """Like `_type_at`, for a type that msgspec cannot describe."""
     if hasattr(kind, "model_fields") and place is not None:
         kind = next((it.annotation for name, it in kind.model_fields.items() if place in (name, it.alias, it.validation_alias)), Any)
     elif place is not None:
@@ -158,6 +188,11 @@ def _type_beside_model(kind: Any, place: str | int | None) -> info.Type:
         kind = hints.get(place, Any) if hints and isinstance(place, str) else (
             items[place] if isinstance(place, int) and place < len(items) and ... not in items
             else items[0 if ... in items else -1])
+    return kind
+
+
+def _type_beside_model(kind: Any) -> info.Type:
+    """A model counts as an object."""
     if any(hasattr(it, "model_fields") or dataclasses.is_dataclass(it) for it in Survey(kind).models):
         return info.DictType(info.StrType(), info.AnyType())
     if any(it.__name__ == "AwareDatetime" for it in Survey(kind).models):
@@ -168,7 +203,7 @@ def _type_beside_model(kind: Any, place: str | int | None) -> info.Type:
         return info.AnyType()
 
 
-def _text_reader(rules: Values, kind: info.Type, column: str) -> Callable[[str], Any] | None:
+def _text_reader(rules: Values, kind: info.Type, column: str, declared: Any) -> Callable[[str], Any] | None:
     """Returns what must happen to a text before msgspec reads it as this type."""
     def in_utc(text: str) -> str:
         return f"{text}Z" if _WITHOUT_ZONE.fullmatch(text) else text
@@ -187,6 +222,8 @@ def _text_reader(rules: Values, kind: info.Type, column: str) -> Callable[[str],
 
     members = [it for it in alternatives(kind) if not isinstance(it, info.NoneType)]
     if members and all(isinstance(it, _OF_JSON) for it in members):
+        if rules.is_checked and Survey(declared).records and (model := Modelled(declared, column)).is_ambiguous:
+            return lambda text: model.convert_stored(as_json(text))
         return as_json
     for it in members:
         if isinstance(it, info.DateTimeType) and it.tz is not False and rules.times == "sqlite":

@@ -1,0 +1,106 @@
+"""Carries the attributes of a refusal from a step or a child to its workflow.
+
+An attribute that cannot travel is an error only when it is read, because most programs read none.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import typing
+from typing import Any, NoReturn
+
+import msgspec
+
+from ._carrier import MAX_BYTES, carrier_of, read_value, write_value
+from ._client import refusal_class
+from ._helper import Refused
+from ._tagged import tagged, untagged
+from ._types import Function, encode
+from ._values import Values
+
+_STRICT = Values(is_whole=True, is_strict=True)
+_MAX_NAMES = 100
+_ROOM_FOR_LOST = 64 << 10  # For the name and the reason of each of these attributes.
+_MAX_TEXT = 200
+
+
+class _Attributes(msgspec.Struct, omit_defaults=True):
+    tagged: dict[str, msgspec.Raw] = {}
+    declared: dict[str, msgspec.Raw] = {}  # They are read by the annotations of the class.
+    lost: dict[str, str] = {}  # With the reason.
+
+
+_read = msgspec.json.Decoder(_Attributes).decode
+
+
+def write_attributes(error: Refused) -> dict[str, Any]:
+    """Returns the member `data` for the node, if the refusal has any attribute."""
+    found, room = _Attributes(lost={**getattr(error, "_outrigger_lost", {})}), MAX_BYTES - _ROOM_FOR_LOST
+    for name, value in [*_attributes(error, found.lost).items()][:_MAX_NAMES]:
+        try:
+            try:
+                place, json = found.tagged, encode(tagged(value))
+            except TypeError:
+                place, json = found.declared, write_value(_carrier(type(error), name), value, _STRICT)
+            if len(json) > room:
+                raise ValueError(f"the attributes have more than {(MAX_BYTES - _ROOM_FOR_LOST) >> 10} KiB")
+            place[name], room = msgspec.Raw(json), room - len(json)
+        except Exception as problem:  # noqa: BLE001 (The class of an attribute can raise anything.)
+            found.lost[name] = str(problem).encode("ascii", "replace")[:_MAX_TEXT].decode()
+    return {"data": found} if found != _Attributes() and len(encode(found)) <= MAX_BYTES else {}
+
+
+def read_refusal(name: str, detail: str, data: msgspec.Raw, scope: dict[str, Any], is_strict: bool) -> Refused:
+    """Returns the refusal as the class that the program has raised, with the same text."""
+    kind, found, values = refusal_class(name, scope), _read(data), {}
+    for at, json in [*found.tagged.items(), *found.declared.items()]:
+        try:
+            values[at] = (untagged(msgspec.json.decode(json)) if at in found.tagged
+                          else read_value(_carrier(kind, at), bytes(json)))
+        except Exception as problem:  # noqa: BLE001 (The class of an attribute can raise anything.)
+            found.lost[at] = f"it does not fit the present type: {problem}"[:_MAX_TEXT]
+    with contextlib.suppress(Exception):  # Its `__str__` may read what has not come.
+        if not found.lost and str(error := _built(kind, detail, values)) == detail:
+            return error
+    # Without the edition, `getattr` with a default goes on as in earlier releases.
+    failure = TypeError if is_strict else AttributeError
+    members = {at: _Unreadable(failure(f"the attribute {at} of {name} has not reached the workflow: {reason}"))
+               for at, reason in found.lost.items() if at != "args"}
+    own = type(kind.__name__, (kind,), {**members, "__str__": lambda _: detail, "_outrigger_lost": found.lost})
+    return _built(own, detail, values)
+
+
+def _attributes(error: Refused, lost: dict[str, str]) -> dict[str, Any]:
+    slots = [name for kind in type(error).__mro__ if "__slots__" in vars(kind)
+             for name, it in vars(kind).items() if inspect.ismemberdescriptor(it) and name not in lost]
+    found = {**{it: getattr(error, it) for it in slots if hasattr(error, it)}, **vars(error)}
+    if not (len(error.args) == 1 and type(error.args[0]) is str and error.args[0] == str(error)):
+        found["args"] = error.args
+    return {name: it for name, it in found.items() if not name.startswith("__")}
+
+
+def _carrier(kind: type, name: str) -> Function:
+    hints = {**typing.get_type_hints(kind.__init__, include_extras=True),  # type: ignore[misc]
+             **typing.get_type_hints(kind, include_extras=True)}
+    if name not in hints:
+        raise TypeError(f"it needs a declared type. Write `{name}: TYPE` in the class {kind.__name__}")
+    return carrier_of((kind, name), hints[name], kind.__name__, name)
+
+
+def _built(kind: Any, detail: str, values: dict[str, Any]) -> Refused:
+    error: Refused = Exception.__new__(kind, detail)  # Its `__init__` can have other parameters.
+    for name, value in values.items():
+        with contextlib.suppress(AttributeError):  # A new version computes it in a property.
+            object.__setattr__(error, name, value)
+    return error
+
+
+class _Unreadable:
+    """Unlike a property, it lets the workflow set the attribute."""
+
+    def __init__(self, error: Exception) -> None:
+        self._error = error
+
+    def __get__(self, *_: object) -> NoReturn:
+        raise self._error

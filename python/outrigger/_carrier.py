@@ -1,0 +1,294 @@
+"""Carries values between a program's own functions: a value arrives equal, or is refused where it is sent.
+
+The sender reads its own JSON, and compares. If the value is equal, the JSON is all that is stored. Otherwise the
+object of the arguments gets a last member with `_Notes`. A result or a message is then wrapped as the only argument.
+
+Only what the program has stored is read here, because the notes of a client could get round the validators.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import inspect
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+
+from ._differences import Differences, Fix, can_vary, mended
+from ._helper import Refused
+from ._money import tell
+from ._types import Function, describe, encode, read_members
+from ._values import Values
+
+MAX_BYTES = 256 << 10  # The node's limit for a value.
+NOTES = "outrigger.exact"  # No argument has this name.
+_MARK = b'"%b":' % NOTES.encode()  # Within a text of JSON, the quotes would be escaped.
+_FAILURES = (TypeError, ValueError, OverflowError, Refused)
+_UNEQUAL = "a value would arrive as another value. Send it in a simpler type"
+_carriers: dict[Any, Function] = {}
+_told: set[Function] = set()  # The node's log has a warning about their values.
+
+
+class _Notes(msgspec.Struct, omit_defaults=True):
+    defaults: dict[str, msgspec.Raw] = {}  # Apart from the arguments, so that a replay need not repeat them.
+    fixes: list[Fix] = []
+    shown: msgspec.Raw = msgspec.Raw()  # For `db.workflow`: the result of a child as clients get it.
+
+
+_read_notes = msgspec.json.Decoder(_Notes).decode
+
+
+@dataclasses.dataclass
+class _Draft:
+    """A way to store some arguments, and what it would lose."""
+
+    members: dict[str, msgspec.Raw]
+    notes: _Notes
+    losses: list[str]
+
+    def json(self, is_marked: bool) -> bytes:
+        return encode({**self.members, NOTES: self.notes} if is_marked or self.notes != _Notes() else self.members)
+
+
+def write_args(function: Function, args: tuple[Any, ...], kwargs: dict[str, Any], rules: Values,
+               outcome: Callable[..., Any] | None = None) -> bytes:
+    """`outcome` gets the arguments, too. A mistake shows here, and not when the function runs."""
+    def as_released() -> tuple[bytes, dict[str, Any]]:
+        json = function.write_args(args, kwargs, is_exact=rules.is_exact)
+        return json, function.read_args(json)
+
+    if not rules.is_whole:
+        return as_released()[0]
+    sent = function.signature.bind(*args, **kwargs).arguments
+    found = _choose(function, sent, rules, as_released)
+    json = found if isinstance(found, bytes) else found.json(function.is_ambiguous)
+    if outcome and rules.is_strict:
+        own, other = read_args(function, json), read_args(describe(outcome, 2, True), json)
+        differences = _compare(function, {it: own[it] for it in sent}, other)
+        if differences.fixes or differences.losses:
+            raise TypeError(f"{outcome.__name__} would get other values than {function.name}. Give its parameters the same types")
+    return json
+
+
+def read_args(function: Function, json: Any) -> dict[str, Any]:
+    members, notes = _split(bytes(json))
+    return function.read_args(json) if notes is None else _read(function, members, notes)
+
+
+def has_args(function: Function, args: tuple[Any, ...], kwargs: dict[str, Any], json: bytes) -> bool:
+    """Whether a step has these arguments, in the form of any release. Fixes are not compared, because old steps have none.
+
+    A new argument with a default matches, and so does another order of keys or of a set.
+    """
+    sent, (members, notes) = function.signature.bind(*args, **kwargs).arguments, _split(json)
+    forms: list[Callable[[], dict[str, msgspec.Raw]]] = [
+        lambda: function.write_whole(sent), lambda: read_members(function.write_args(args, kwargs))]
+    members, written, errors = members if notes else read_members(json), [], []
+    for form in forms:
+        try:
+            written.append(form())
+        except _FAILURES as error:
+            errors.append(error)
+        if members in written:
+            return True
+    for new in written:
+        try:
+            values = _read(function, new, _Notes())
+        except _FAILURES as error:
+            errors.append(error)
+            continue
+        with contextlib.suppress(*_FAILURES):
+            old = _read(function, members, _Notes(notes.defaults)) if notes else function.read_args(json)
+            old, values = ({at: it[at] for at in sorted({*members, *new})} for it in (old, values))
+            # Not every class can compare its objects.
+            if old == values or _in_order(function, old) == _in_order(function, values):
+                return True
+    if len(errors) == len(forms):
+        raise errors[-1]
+    return False
+
+
+def begins_with(json: bytes, args: bytes) -> bool:
+    """Whether the stored arguments are these bytes, and notes."""
+    return json.startswith(args[:-1] + (_MARK if args == b"{}" else b"," + _MARK))
+
+
+def write_result(function: Function, result: Any, rules: Values, is_shown: bool = False) -> bytes:
+    """`is_shown`: `db.workflow` gives it to clients, too."""
+    def as_released() -> tuple[bytes, dict[str, Any]]:
+        json = function.write_result(result)
+        return json, {"result": function.read_result(json)}
+
+    if not rules.is_whole or result is None:
+        return function.write_result(result)
+    carrier = _for_result(function)
+    try:
+        found = _choose(carrier, {"result": result}, rules, as_released)
+    except msgspec.ValidationError as error:
+        raise TypeError(f"the result of {function.name} is not of its type: {error}") from None
+    if is_shown and not isinstance(found, bytes):
+        shown = b"null"
+        with contextlib.suppress(*_FAILURES):
+            shown = function.write_result(result)
+        if shown != bytes(found.members["result"]):
+            found.notes.shown = msgspec.Raw(shown)
+    return _alone(carrier, found)
+
+
+def read_result(function: Function, json: bytes) -> Any:
+    members, notes = _split(json)
+    if notes is None:
+        return function.read_result(json)
+    return _read(_for_result(function), members, notes)["result"]
+
+
+def write_value(carrier: Function, value: Any, rules: Values) -> bytes:
+    def as_released() -> tuple[bytes, dict[str, Any]]:
+        json = carrier.write_args((value,), {})
+        return bytes(read_members(json)[name]), carrier.read_args(json)
+
+    [name] = carrier.positional
+    return _alone(carrier, _choose(carrier, {name: value}, rules, as_released)) if rules.is_whole else as_released()[0]
+
+
+def read_value(carrier: Function, json: bytes) -> Any:
+    [name], (members, notes) = carrier.positional, _split(json)
+    return (carrier.read_args(encode({name: msgspec.Raw(json)})) if notes is None else _read(carrier, members, notes))[name]
+
+
+def as_shown(result: Any) -> Any:
+    """Returns the plain JSON that clients may see of a workflow's result."""
+    if isinstance(result, dict) and isinstance(notes := result.get(NOTES), dict):
+        return notes.get("shown", result.get("result"))
+    return result
+
+
+def carrier_of(key: Any, kind: Any, name: str, parameter: str) -> Function:
+    """Returns a function with one parameter of this type. It is kept under `key`, because not every type has a hash."""
+    if (found := _carriers.get(key)) is None:
+        def carry(_: Any) -> None: ...
+
+        only = inspect.Parameter(parameter, inspect.Parameter.POSITIONAL_OR_KEYWORD)
+        carry.__name__, carry.__annotations__ = name, {parameter: kind}
+        vars(carry)["__signature__"] = inspect.Signature([only])
+        found = _carriers[key] = Function(carry, 0)
+    return found
+
+
+def _for_result(function: Function) -> Function:
+    return carrier_of(function, function.declared_result, function.name, "result")
+
+
+def _choose(function: Function, sent: dict[str, Any], rules: Values,
+            as_released: Callable[[], tuple[bytes, dict[str, Any]]]) -> bytes | _Draft:
+    """Without the edition, a value keeps the bytes of earlier releases unless a draft is better, because these bytes make
+    the id of an effect. And no value is refused that those releases have taken.
+    """
+    if rules.is_strict:
+        return _without_loss(function, _draft(function, sent, True))
+    try:
+        json, read = as_released()
+    except _FAILURES:
+        with contextlib.suppress(*_FAILURES):
+            return _without_loss(function, _draft(function, sent, False))
+        raise
+    found = _compare(function, sent, read)
+    is_needed = bool(found.fixes or _MARK in json or _left_out(function, sent, False))
+    if not (is_needed or found.losses):
+        return json
+    chosen: bytes | _Draft = json
+    with contextlib.suppress(*_FAILURES):
+        draft = _draft(function, sent, False)
+        # A dict in place of a model has the aliases as its keys.
+        if ((is_needed or len(draft.losses) < len(found.losses)) and len(draft.json(True)) <= MAX_BYTES
+                and not (draft.losses and function.is_ambiguous)):
+            chosen = draft
+    losses = chosen.losses if isinstance(chosen, _Draft) else found.losses or [_UNEQUAL]
+    if losses and function not in _told:
+        _told.add(function)
+        tell(f"{function.name}: {losses[0]}. With the edition, that is an error")
+    return chosen
+
+
+def _without_loss(function: Function, draft: _Draft) -> _Draft:
+    if draft.losses:
+        raise TypeError(f"{function.name}: {draft.losses[0]}")
+    return draft
+
+
+def _draft(function: Function, sent: dict[str, Any], is_strict: bool) -> _Draft:
+    """A default need not be of its type, as in `count: int = None`. Then it stays with the reader."""
+    factories = _left_out(function, sent, is_strict)
+    defaults = {name: make() for name, make in factories.items()}
+    with contextlib.suppress(*_FAILURES):
+        if not (draft := _written(function, sent, defaults, True)).losses:
+            return draft
+    for name, value in [*defaults.items()]:
+        if not can_vary(function.factories.get(name)) and not _can_carry(function, sent, {name: value}):
+            del defaults[name]
+    drafts, errors = [], []
+    for has_unset in (True, False):
+        try:
+            drafts.append(_written(function, sent, defaults, has_unset))
+        except _FAILURES as error:
+            errors.append(error)
+    if not drafts:
+        raise errors[-1]
+    return min(drafts, key=lambda it: len(it.losses))
+
+
+def _can_carry(function: Function, sent: dict[str, Any], default: dict[str, Any]) -> bool:
+    try:
+        return not _written(function, sent, default, False).losses
+    except _FAILURES:
+        return False
+
+
+def _left_out(function: Function, sent: dict[str, Any], is_strict: bool) -> dict[str, Callable[[], Any]]:
+    """Returns the defaults that must be stored."""
+    return {name: make for name, make in function.defaults.items()
+            if name not in sent and (is_strict or can_vary(function.factories.get(name)))}
+
+
+def _written(function: Function, sent: dict[str, Any], defaults: dict[str, Any], has_unset: bool) -> _Draft:
+    members, notes = function.write_whole(sent, has_unset), _Notes(function.write_whole(defaults, has_unset))
+    values, read = {**sent, **defaults}, _read(function, members, notes)
+    found = _compare(function, values, read)
+    notes.fixes = found.fixes + found.set_fields
+    if found.fixes and not found.losses:  # Only a reader can tell whether they are enough.
+        found = _compare(function, values, _read(function, members, notes))
+        found.losses += [_UNEQUAL] * bool(found.fixes)
+    return _Draft(members, notes, found.losses)
+
+
+def _compare(function: Function, sent: dict[str, Any], read: dict[str, Any]) -> Differences:
+    found = Differences(function.has_validators)
+    for name, value in sent.items():
+        found.compare(value, read[name], (name,))
+    return found
+
+
+def _alone(carrier: Function, found: bytes | _Draft) -> bytes:
+    if isinstance(found, bytes):
+        return found
+    [json] = map(bytes, found.members.values())
+    return json if found.notes == _Notes() and not (carrier.is_ambiguous or _MARK in json) else found.json(True)
+
+
+def _split(json: bytes) -> tuple[dict[str, msgspec.Raw], _Notes | None]:
+    if _MARK in json and json.startswith(b"{") and NOTES in (members := read_members(json)):
+        return members, _read_notes(members.pop(NOTES))
+    return {}, None
+
+
+def _read(function: Function, members: dict[str, msgspec.Raw], notes: _Notes) -> dict[str, Any]:
+    # An outcome, or a new version, need not have the parameter of a default.
+    defaults = {name: it for name, it in notes.defaults.items() if name in function.signature.parameters}
+    args = function.read_args(encode({**defaults, **members}), by_name=True)
+    return mended(args, notes.fixes) if notes.fixes else args
+
+
+def _in_order(function: Function, values: dict[str, Any]) -> dict[str, msgspec.Raw]:
+    return function.write_whole(values, order="deterministic")
