@@ -1,7 +1,8 @@
 """Carries values between a program's own functions: a value arrives equal, or is refused where it is sent.
 
 The sender reads its own JSON, and compares. If the value is equal, the JSON is all that is stored. Otherwise the
-object of the arguments gets a last member with `_Notes`. A result or a message is then wrapped as the only argument.
+object of the arguments gets a last member with `_Notes`, and a result or a message gets an object that begins with them.
+So a replay needs only the beginning of each to take its shortcut.
 
 Only what the program has stored is read here, because the notes of a client could get round the validators.
 """
@@ -25,6 +26,7 @@ from ._values import Values
 MAX_BYTES = 256 << 10  # The node's limit for a value.
 NOTES = "outrigger.exact"  # No argument has this name.
 _MARK = b'"%b":' % NOTES.encode()  # Within a text of JSON, the quotes would be escaped.
+_WRAPPED = b"{" + _MARK
 _FAILURES = (TypeError, ValueError, OverflowError, Refused)
 _UNEQUAL = "a value would arrive as another value. Send it in a simpler type"
 _carriers: dict[Any, Function] = {}
@@ -37,6 +39,7 @@ class _Notes(msgspec.Struct, omit_defaults=True):
     shown: msgspec.Raw = msgspec.Raw()  # For `db.workflow`: the result of a child as clients get it.
 
 
+_NO_NOTES = _Notes()
 _read_notes = msgspec.json.Decoder(_Notes).decode
 
 
@@ -49,7 +52,7 @@ class _Draft:
     losses: list[str]
 
     def json(self, is_marked: bool) -> bytes:
-        return encode({**self.members, NOTES: self.notes} if is_marked or self.notes != _Notes() else self.members)
+        return encode({**self.members, NOTES: self.notes} if is_marked or self.notes != _NO_NOTES else self.members)
 
 
 def write_args(function: Function, args: tuple[Any, ...], kwargs: dict[str, Any], rules: Values,
@@ -84,8 +87,9 @@ def has_args(function: Function, args: tuple[Any, ...], kwargs: dict[str, Any], 
     """
     sent, (members, notes) = function.signature.bind(*args, **kwargs).arguments, _split(json)
     forms: list[Callable[[], dict[str, msgspec.Raw]]] = [
-        lambda: function.write_whole(sent), lambda: read_members(function.write_args(args, kwargs))]
-    members, written, errors = members if notes else read_members(json), [], []
+        lambda: function.write_whole(sent, notes is not None),  # The quickest way to the usual bytes.
+        lambda: read_members(function.write_args(args, kwargs)), lambda: function.write_whole(sent, notes is None)]
+    members, written, errors, is_valid = members if notes else read_members(json), [], [], False
     for form in forms:
         try:
             written.append(form())
@@ -93,19 +97,20 @@ def has_args(function: Function, args: tuple[Any, ...], kwargs: dict[str, Any], 
             errors.append(error)
         if members in written:
             return True
-    for new in written:
+    for new in [it for at, it in enumerate(written) if it not in written[:at]]:
         try:
-            values = _read(function, new, _Notes())
+            values = _read(function, new, _NO_NOTES)
         except _FAILURES as error:
             errors.append(error)
             continue
+        is_valid = True
         with contextlib.suppress(*_FAILURES):
             old = _read(function, members, _Notes(notes.defaults)) if notes else function.read_args(json)
             old, values = ({at: it[at] for at in sorted({*members, *new})} for it in (old, values))
             # Not every class can compare its objects.
             if old == values or _in_order(function, old) == _in_order(function, values):
                 return True
-    if len(errors) == len(forms):
+    if not is_valid:
         raise errors[-1]
     return False
 
@@ -138,10 +143,7 @@ def write_result(function: Function, result: Any, rules: Values, is_shown: bool 
 
 
 def read_result(function: Function, json: bytes) -> Any:
-    members, notes = _split(json)
-    if notes is None:
-        return function.read_result(json)
-    return _read(_for_result(function), members, notes)["result"]
+    return read_value(_for_result(function), json) if json.startswith(_WRAPPED) else function.read_result(json)
 
 
 def write_value(carrier: Function, value: Any, rules: Values) -> bytes:
@@ -154,7 +156,7 @@ def write_value(carrier: Function, value: Any, rules: Values) -> bytes:
 
 
 def read_value(carrier: Function, json: bytes) -> Any:
-    [name], (members, notes) = carrier.positional, _split(json)
+    [name], (members, notes) = carrier.positional, _split(json) if json.startswith(_WRAPPED) else ({}, None)
     return (carrier.read_args(encode({name: msgspec.Raw(json)})) if notes is None else _read(carrier, members, notes))[name]
 
 
@@ -195,7 +197,7 @@ def _choose(function: Function, sent: dict[str, Any], rules: Values,
             return _without_loss(function, _draft(function, sent, False))
         raise
     found = _compare(function, sent, read)
-    is_needed = bool(found.fixes or _MARK in json or _left_out(function, sent, False))
+    is_needed = bool(found.fixes or _has_mark(json) or _left_out(function, sent, False))
     if not (is_needed or found.losses):
         return json
     chosen: bytes | _Draft = json
@@ -253,7 +255,7 @@ def _left_out(function: Function, sent: dict[str, Any], is_strict: bool) -> dict
 
 
 def _written(function: Function, sent: dict[str, Any], defaults: dict[str, Any], has_unset: bool) -> _Draft:
-    members, notes = function.write_whole(sent, has_unset), _Notes(function.write_whole(defaults, has_unset))
+    members, notes = function.write_whole(sent, has_unset), _Notes(defaults and function.write_whole(defaults, has_unset))
     values, read = {**sent, **defaults}, _read(function, members, notes)
     found = _compare(function, values, read)
     notes.fixes = found.fixes + found.set_fields
@@ -264,9 +266,9 @@ def _written(function: Function, sent: dict[str, Any], defaults: dict[str, Any],
 
 
 def _compare(function: Function, sent: dict[str, Any], read: dict[str, Any]) -> Differences:
-    found = Differences(function.has_validators)
+    found = Differences()
     for name, value in sent.items():
-        found.compare(value, read[name], (name,))
+        found.add(name, value, read[name], name in function.validated)
     return found
 
 
@@ -274,11 +276,16 @@ def _alone(carrier: Function, found: bytes | _Draft) -> bytes:
     if isinstance(found, bytes):
         return found
     [json] = map(bytes, found.members.values())
-    return json if found.notes == _Notes() and not (carrier.is_ambiguous or _MARK in json) else found.json(True)
+    is_plain = found.notes == _NO_NOTES and not (carrier.is_ambiguous or _has_mark(json))
+    return json if is_plain else encode({NOTES: found.notes, **found.members})
+
+
+def _has_mark(json: bytes) -> bool:
+    return json.startswith(b"{") and _MARK in json
 
 
 def _split(json: bytes) -> tuple[dict[str, msgspec.Raw], _Notes | None]:
-    if _MARK in json and json.startswith(b"{") and NOTES in (members := read_members(json)):
+    if _has_mark(json) and NOTES in (members := read_members(json)):
         return members, _read_notes(members.pop(NOTES))
     return {}, None
 

@@ -27,18 +27,20 @@ _sort_key = msgspec.json.Encoder(enc_hook=as_stored, order="deterministic").enco
 
 
 class Differences:
-    """`fixes` make the value that was read equal to the value that was sent, except for the `losses`.
+    """`fixes` make the values that were read equal to the values that were sent, except for the `losses`."""
 
-    `has_validators`: the declared type may change a plain value on purpose, and no fix must undo that.
-    """
-
-    def __init__(self, has_validators: bool = False) -> None:
+    def __init__(self) -> None:
         self.fixes: list[Fix] = []
         self.set_fields: list[Fix] = []  # Fixes for `model_fields_set`, which `==` ignores.
         self.losses: list[str] = []  # They name no values, because those can be secret.
-        self._has_validators = has_validators
+        self._has_validators = False
 
-    def compare(self, sent: Any, read: Any, path: Path, may_fix: bool = False) -> None:
+    def add(self, name: str, sent: Any, read: Any, has_validators: bool = False) -> None:
+        """`has_validators`: the declared type may change a plain value on purpose, and no fix must undo that."""
+        self._has_validators = has_validators
+        self._compare(sent, read, (name,), not has_validators)
+
+    def _compare(self, sent: Any, read: Any, path: Path, may_fix: bool) -> None:
         kind = type(sent)
         if kind is not type(read) and _origin(kind) is not _origin(type(read)):
             self._compare_classes(sent, read, path, may_fix)
@@ -55,8 +57,8 @@ class Differences:
 
     def _compare_parts(self, sent: Any, own: dict[Any, Any], read: Any, path: Path, may_fix: bool) -> None:
         other = _parts(read) or {}
-        if _fields(sent.__class__) is not None:
-            may_fix = may_fix or not self._has_validators or hasattr(sent, "__pydantic_fields__") and not is_table(sent)
+        if hasattr(sent, "__pydantic_fields__"):  # Its validators have already seen it.
+            may_fix = may_fix or not is_table(sent)
             if getattr(sent, _SET, None) != getattr(read, _SET, None):
                 self.set_fields.append(((*path, _SET), sorted(getattr(sent, _SET))))
             for name, it in (getattr(sent, _PRIVATE, None) or {}).items():
@@ -67,8 +69,8 @@ class Differences:
                 return
         for at, it in own.items():
             came = other.get(at, it)
-            if (kind := type(it)) not in _SIMPLE or kind is not type(came) or it != came:
-                self.compare(it, came, (*path, at), may_fix)
+            if it is not came and ((kind := type(it)) not in _SIMPLE or kind is not type(came) or it != came):
+                self._compare(it, came, (*path, at), may_fix)
 
     def _compare_times(self, sent: Any, read: Any, path: Path, may_fix: bool) -> None:
         if sent.tzinfo is read.tzinfo and sent.fold == read.fold and sent == read:
@@ -79,7 +81,7 @@ class Differences:
             self._fix(sent, path, True, "would lose its zone. Use zoneinfo.ZoneInfo")
 
     def _compare_private(self, sent: Any, read: Any, path: Path) -> None:
-        (found := Differences()).compare(sent, read, path)
+        (found := Differences()).add("", sent, read)
         if found.fixes or found.losses:
             self._fix(sent, path, True, "is a private attribute of a class that cannot travel. Make it a field")
 
@@ -103,7 +105,7 @@ class Differences:
         for at, came in other.items():
             key = next((it for it in _names(read, at) if it in own), _MISSING)
             if key is not _MISSING:
-                self.compare(own[key], came, (*path, at))
+                self._compare(own[key], came, (*path, at), False)
             elif at in _made_by_factories(read.__class__):
                 self._pin(came, (*path, at))
 

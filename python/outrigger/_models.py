@@ -90,7 +90,13 @@ class Modelled:
 
     def write_whole(self, value: Any, has_unset: bool = True) -> bytes:
         """Like `write_input`, and with the fields that clients do not get."""
-        text = self.write_input(value, None if has_unset else _untouched(value))
+        try:
+            text = self.write_input(value, None if has_unset else _untouched(value))
+        except ValueError as error:
+            if "utf-8" not in str(error):
+                raise
+            raise TypeError(f"{self._place or self._kind.__name__} has no valid UTF-8. For any bytes, give the model "
+                            'ser_json_bytes="base64" and val_json_bytes="base64"') from None
         return msgspec.json.encode(_with_excluded(json.loads(text), value, has_unset)) if self._excludes else text
 
     def write_argument(self, value: Any) -> bytes:

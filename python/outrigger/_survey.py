@@ -81,6 +81,9 @@ class Survey:
         for it in inner:
             self._add(it)
 
+    def has(self, kind: type) -> bool:
+        return kind in self._seen
+
     def flaw(self) -> str | None:
         """Returns what nothing would check."""
         if ignored := [it for it in self.constraints if type(it).__name__ in _IGNORED]:

@@ -99,7 +99,7 @@ class Function:
         self.declared_result = hints.get("return", Any)
         self.result_type: Any = self._for_msgspec(_RESULT, self.declared_result)
         self._result_model, self._result_check = self._models.pop(_RESULT, None), self._constrained.pop(_RESULT, None)
-        self.has_validators = bool(self._models or self._constrained)
+        self.validated = {*self._models, *self._constrained}  # The arguments that pydantic sees.
         self.is_ambiguous = any(it.is_ambiguous for it in self._models.values())  # An alias is another field's name.
         self._args = msgspec.json.Decoder(self.args_type)
         self._args_from_text = msgspec.json.Decoder(self.args_type, strict=False)

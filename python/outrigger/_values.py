@@ -81,7 +81,7 @@ class Values:
             [([read],)] = self.from_rows(GenericAlias(tuple, GenericAlias(list, kind)), ["value"], [(text,)])
         except ValueError as error:
             raise TypeError(f"a {kind.__name__} could not be read from its JSON column: {error}") from None
-        found.compare(value, read, (kind.__name__,), may_fix=True)
+        found.add(kind.__name__, value, read)
         if found.losses:
             raise TypeError(f"in a JSON column, {found.losses[0]}")
         if found.fixes:
@@ -222,15 +222,27 @@ def _text_reader(rules: Values, kind: info.Type, column: str, declared: Any) -> 
 
     members = [it for it in alternatives(kind) if not isinstance(it, info.NoneType)]
     if members and all(isinstance(it, _OF_JSON) for it in members):
-        if rules.is_checked and Survey(declared).records and (model := Modelled(declared, column)).is_ambiguous:
-            return lambda text: model.convert_stored(as_json(text))
-        return as_json
+        prepare = _before_pydantic(declared, column) if rules.is_checked else None
+        return as_json if prepare is None else lambda text: prepare(as_json(text))
     for it in members:
         if isinstance(it, info.DateTimeType) and it.tz is not False and rules.times == "sqlite":
             return in_utc
         if isinstance(it, _BYTES) and rules.is_exact:
             return refuse
     return None
+
+
+def _before_pydantic(kind: Any, column: str) -> Callable[[Any], Any] | None:
+    """Returns what reads the JSON of a column, if the model of its row would misread what `to_sql` has written."""
+    def with_base64(value: Any) -> Any:
+        try:
+            return msgspec.convert(value, kind, strict=False)
+        except (TypeError, ValueError):
+            return value
+
+    if (found := Survey(kind)).records and (model := Modelled(kind, column)).is_ambiguous:
+        return model.convert_stored
+    return with_base64 if found.has(bytes) and not (found.models or found.constraints) else None
 
 
 def _is_hashable(kind: Any) -> bool:
