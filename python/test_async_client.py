@@ -299,6 +299,17 @@ def test_event_loops_share_session_and_connections_and_anybody_can_close_them(se
     assert run(client.query(read, "again")) == "again"
 
 
+def test_client_keeps_no_connections_to_a_node_that_it_has_left(serve: Any) -> None:
+    async def test() -> None:
+        await asyncio.gather(*(client.query(read) for _ in range(10)))
+        assert await client.query(read, "last") == "last"
+        await until(lambda: all(it.fileno() < 0 for it in first.links))
+
+    first = serve(lambda it: problem(503, "refused") if b"last" in it.body else None)
+    client = AsyncAppClient([first.address, serve().address])
+    run(test())
+
+
 def test_connection_that_the_node_has_closed_is_not_used(serve: Any) -> None:
     node = serve(lambda it: problem(401, "refused") if b"second" in it.body else None)
     client = AsyncAppClient(node.address)

@@ -160,8 +160,7 @@ class AsyncLink:
 
     def close(self) -> None:
         for node in self.nodes:
-            while connection := self._take_idle(node):
-                connection.close()
+            self._close_idle(node)
 
     async def _query(self, call: _Call, data: bytes) -> bytes:
         return await self._request(call, "query", data, Unknown, {}) or b""
@@ -230,8 +229,9 @@ class AsyncLink:
             if is_final:
                 raise (known if session else Refused if is_foreign else error)(reason)
             failed, position = position, (position + 1) % len(self.nodes)
-            if self.in_use == failed:  # Otherwise another call has moved on already.
+            if self.in_use == failed != position:  # Otherwise another call has moved on already.
                 self.in_use = position
+                self._close_idle(self.nodes[failed])  # They would keep their descriptors until the client returns.
             call.stop_if_cancelled()
             await asyncio.sleep(min(pause, call.deadline - time.monotonic()))
             pause = min(2 * pause, 1)
@@ -263,6 +263,10 @@ class AsyncLink:
         if status in (200, 201):
             return answer
         raise node.failure(status, answer)
+
+    def _close_idle(self, node: _Node) -> None:
+        while connection := self._take_idle(node):
+            connection.close()
 
     def _take_idle(self, node: _Node) -> Connection | None:
         with contextlib.suppress(IndexError):
