@@ -25,7 +25,7 @@ const OLDEST: &str = "9e7614db";
 /// Release 0.1.0.
 const FIRST_STABLE: &str = "cc7d8ecf";
 /// The last release whose data is recorded.
-const NEWEST: &str = "2a5a5121";
+const NEWEST: &str = "3e42bcf2";
 const ALL_FIELDS: &[&str] = &["key", "value", "index"];
 
 /// Returns the names of the archives that have this extension, without it.
