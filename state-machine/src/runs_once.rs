@@ -51,8 +51,11 @@ pub trait RunsOnce {
     /// Returns the limits of the effects that share a process, by name.
     fn paces(&self) -> BTreeMap<String, Pace>;
 
-    /// Returns the oldest effects that their workflow no longer wants.
+    /// Returns the oldest effects that their workflow no longer wants, and tells their running attempts.
     fn withdrawn(&self) -> Vec<Position>;
+
+    /// Ends the running attempts at effects that have limits, and waits for their end.
+    fn interrupt_effects(&self) {}
 
     /// Returns the count of the attempts at effects that have ended.
     fn ended_attempts(&self) -> watch::Receiver<u64>;

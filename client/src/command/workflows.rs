@@ -106,10 +106,14 @@ struct Listed {
     /// The first of its open steps.
     waits_for: Option<String>,
     error: Option<String>,
+    cancelled_too_late: u8,
 }
 
+const TOO_LATE: &str = "a cancellation came too late";
+/// Below level 13, the table lacks the last column. Its name then means the column of the outer query.
 const COLUMNS: &str = "id, name, state, started_ms, ended_ms, is_cancelled, \
-    (SELECT trim(kind || ' ' || s.name) FROM outrigger_steps s WHERE workflow = w.id AND s.ended_ms IS NULL ORDER BY number), substr(error, 1, 300)";
+    (SELECT trim(kind || ' ' || s.name) FROM outrigger_steps s WHERE workflow = w.id AND s.ended_ms IS NULL ORDER BY number), substr(error, 1, 300), \
+    (SELECT (SELECT cancelled_too_late FROM outrigger_workflows WHERE id = w.id) FROM (SELECT NULL AS cancelled_too_late)) IS 1";
 
 #[derive(Deserialize, Serialize)]
 struct Step {
@@ -194,8 +198,12 @@ impl Workflows {
         let after = edit(client, &Edit::Workflow { id: id.clone(), action }).await?;
         let (state, error) =
             (after["state"].as_str().unwrap_or("deleted"), after["error"].as_str());
-        let has_failed = is_retry && state == "failed";
+        let is_too_late = is_cancellation && after["cancelled_too_late"] == true;
+        let has_failed = is_retry && state == "failed" || is_too_late;
         let mut text = match state {
+            _ if is_too_late => {
+                format!("The cancellation came too late: the workflow {id} is {state}")
+            }
             "failed" if is_retry => format!("The workflow {id} has failed again"),
             "failed" | "parked" if is_cancellation => {
                 format!(
@@ -248,6 +256,7 @@ async fn list(
     }
     let cells = listed.iter().map(|it| {
         let last = it.error.as_ref().or(it.waits_for.as_ref()).map(|it| cell(it, 2 * SHOWN_CHARS));
+        let last = last.or_else(|| (it.cancelled_too_late > 0).then(|| TOO_LATE.to_owned()));
         row([
             &cell(&it.id, usize::MAX),
             &it.name,
@@ -339,9 +348,13 @@ async fn show(client: &Client, id: &str) -> Result<Report, CliError> {
     let sql = "SELECT name, time_ms, substr(value, 1, 200) FROM outrigger_messages WHERE workflow = ? ORDER BY entry, number";
     let (messages, steps): (Vec<(String, u64, String)>, _) =
         (select(client, sql, json!([id])).await?, steps(client, id).await?);
-    let is_cancelled = it.is_cancelled > 0 && it.ended_ms.is_none();
-    let state =
-        format!("{}{}", it.state, if is_cancelled { ", and was told to cancel" } else { "" });
+    let state = match it {
+        Listed { cancelled_too_late: 1.., .. } => format!("{}; {TOO_LATE}", it.state),
+        Listed { is_cancelled: 1.., ended_ms: None, .. } => {
+            format!("{}, and was told to cancel", it.state)
+        }
+        Listed { .. } => it.state.clone(),
+    };
     let facts = [
         ("workflow", Some(format!("{} {}", it.name, args.as_deref().unwrap_or_default()))),
         ("state", Some(state)),

@@ -41,6 +41,9 @@ pub enum Order {
     /// the tables still have that file, or were restored or opened since.
     #[prost(bool, tag = 6)]
     Purge(bool),
+    /// From level 13 on: end the running attempts at effects that have limits, because another node will lead. The value is not used.
+    #[prost(bool, tag = 7)]
+    InterruptEffects(bool),
 }
 
 /// The answer to an [`Order`]. The other orders have none.
@@ -216,7 +219,7 @@ pub struct Piece {
 
 #[derive(Message)]
 struct Ordered {
-    #[prost(oneof = "Order", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "Order", tags = "1, 2, 3, 4, 5, 6, 7")]
     order: Option<Order>,
 }
 

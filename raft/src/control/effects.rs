@@ -22,6 +22,8 @@ const MAX_TRACKED_OF_A_NAME: usize = 2 * MAX_WAITING_EFFECTS;
 const MAX_TRACKED: usize = 10 * MAX_WAITING_EFFECTS;
 /// A name with a rate may make up for so much time in which nothing has started. Effects that wait for it start at ticks.
 const CATCH_UP_US: u64 = 20_000;
+/// Longest wait of a new leader for the rate of a name of which it has inherited no effect.
+const FIRST_WAIT_US: u64 = 1_000_000;
 /// With so many outcomes on their way to the state, no effect with a pace starts. Each command would wait behind all of them.
 const MAX_UNAPPLIED: usize = 256;
 /// An attempt that takes this long is shown.
@@ -37,6 +39,10 @@ pub(super) struct Effects {
     paces: Option<BTreeMap<String, Pace>>,
     /// For each name with a rate: when its next effect may start.
     next_start_us: BTreeMap<String, u64>,
+    /// When this node has taken over, and the last entry at that time.
+    takeover: Option<(u64, Index)>,
+    /// The names of which effects have waited at that time.
+    inherited: BTreeSet<String>,
     /// The effects that have an error.
     failing: BTreeSet<Position>,
     /// For each name with too many: the first one that was left out.
@@ -70,6 +76,11 @@ struct Tracked {
 }
 
 impl Effects {
+    /// Call it first. `last` is an entry of this term.
+    pub(super) fn take_over(&mut self, now_ms: u64, last: Index) {
+        self.takeover.get_or_insert((now_ms, last));
+    }
+
     /// Further effects are listed when there is room again.
     pub(super) fn has_room(&self) -> bool {
         self.waiting.len() < MAX_TRACKED
@@ -78,6 +89,9 @@ impl Effects {
     pub(super) fn add(&mut self, position: Position, summary: Summary, now_ms: u64) {
         if self.waiting.contains_key(&position) || self.has_outcome(position) {
             return;
+        }
+        if self.takeover.is_some_and(|(_, last)| position.0 <= last.0) {
+            self.inherited.insert(summary.name.clone());
         }
         let count = self.queues.get(&summary.name).map_or(0, |it| it.count);
         if count >= MAX_TRACKED_OF_A_NAME || self.left_out.contains_key(&summary.name) {
@@ -170,8 +184,16 @@ impl Effects {
         self.paces.as_ref()?.get(name).copied()
     }
 
+    /// The last leader may have started an effect in its last moment. That is likely only if it has left some.
+    fn first_start_us(&self, name: &str) -> u64 {
+        let Some(((at_ms, _), pace)) = self.takeover.zip(self.pace(name)) else { return 0 };
+        let most_us = if self.inherited.contains(name) { u64::MAX } else { FIRST_WAIT_US };
+        (at_ms * 1000).saturating_add(pace.interval_us.min(most_us))
+    }
+
     fn next_start_us(&self, name: &str, now_ms: u64) -> u64 {
-        let earliest_us = (now_ms * 1000).saturating_sub(CATCH_UP_US);
+        let earliest_us =
+            (now_ms * 1000).saturating_sub(CATCH_UP_US).max(self.first_start_us(name));
         self.next_start_us.get(name).map_or(earliest_us, |at_us| earliest_us.max(*at_us))
     }
 

@@ -231,6 +231,7 @@ impl Timers {
         let Some(may_start) = self.confirm_leadership(view, actions) else { return };
         let (now_ms, asked) = (view.now_ms(), (attachment, view.copy.applied));
         let before = self.asked.replace(asked);
+        self.effects.take_over(now_ms, asked.1);
         let is_rebuilt = before.is_none_or(|(earlier, _)| earlier != attachment);
         if is_rebuilt {
             // Perhaps without an entry, or by a corrected version.

@@ -101,13 +101,8 @@ pub(super) async fn run_program<L: Launcher>(
             runner.open(directory, choice).map_err(|error| MachineError::Program(error.to_string()))
         };
         let open_worker: Arc<Open<L>> = Arc::new(open_worker);
-        let shared = SharedEffects::new(effects.join("shared"), Arc::clone(&open_worker))
-            .map_err(MachineError::from)?;
-        let program = program.with_performer(EffectWorkers::new(
-            effects,
-            Arc::clone(&open_worker),
-            shared.tracebacks.clone(),
-        ));
+        let shared = SharedEffects::new(effects.join("shared"), Arc::clone(&open_worker));
+        let program = program.with_performer(EffectWorkers::new(effects, Arc::clone(&open_worker)));
         let program = program.with_successor(Successor::new(&next, Arc::clone(&open_worker)));
         let setup = Setup::for_node(Some(QueryWorkers::new(queries, open_worker)));
         Ok(any_program(program, setup.with_shared_effects(shared)))

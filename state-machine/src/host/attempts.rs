@@ -50,7 +50,7 @@ struct Ended {
 }
 
 impl Attempts {
-    fn collect(&mut self) {
+    fn collect(&mut self, has_tables: bool) {
         self.running.retain(|position, (running, name)| {
             let attempt = match running.try_recv() {
                 Ok(attempt) => attempt,
@@ -60,7 +60,7 @@ impl Attempts {
             self.counts.entry(name.take()).and_modify(|count| *count -= 1);
             self.ended.insert(
                 *position,
-                Ended { attempt: bounded(attempt), is_known: false, number: self.ends },
+                Ended { attempt: bounded(attempt, has_tables), is_known: false, number: self.ends },
             );
             self.ends += 1;
             false
@@ -105,7 +105,8 @@ pub(crate) fn queues<M: Machine, T>(host: &mut Host<M, T>) -> Option<Queues> {
         ended @ (Attempt::Done(_) | Attempt::GivenUp(_) | Attempt::Gone) => Some((position, ended)),
     };
     // They are few, because a result can be long, and all must fit into one answer.
-    let withdrawn = withdrawn.into_iter().filter_map(outcome).take(MAX_RUNNING_EFFECTS).collect();
+    let withdrawn =
+        fitting(withdrawn.into_iter().filter_map(outcome)).take(MAX_RUNNING_EFFECTS).collect();
     Some(Queues { paces: attempts.paces.clone(), withdrawn })
 }
 
@@ -132,21 +133,15 @@ impl<M: Machine, T> Host<M, T> {
                 Err(error) => report.problem = Some(error.to_string()),
             }
         }
-        self.attempts.paces = tables_of(self).map(|it| it.paces()).unwrap_or_default();
-        self.attempts.collect();
+        let paces = tables_of(self).map(|it| it.paces());
+        self.attempts.collect(paces.is_some());
+        self.attempts.paces = paces.unwrap_or_default();
         for (position, attempt) in start {
             let ended = self.start(*position, *attempt)?;
             report.ended.extend(ended.map(|attempt| (*position, attempt)));
         }
         let ended = running.iter().filter_map(|it| Some((*it, self.attempts.end_of(*it)?)));
-        // The others come with a later report.
-        let mut bytes = 0;
-        report.ended.extend(ended.take_while(|(_, attempt)| {
-            if let Attempt::Done(text) | Attempt::GivenUp(text) | Attempt::Failed(text) = attempt {
-                bytes += text.len();
-            }
-            bytes <= MAX_RUNNING_EFFECTS * MAX_EFFECT_BYTES
-        }));
+        report.ended.extend(fitting(ended));
         self.attempts.forget_old(&report.ended);
         Ok(Ok(report))
     }
@@ -195,6 +190,19 @@ impl<M: Machine, T> Host<M, T> {
     }
 }
 
+/// Returns as many ends as fit into an answer. The others come with a later one.
+fn fitting(
+    ends: impl Iterator<Item = (Position, Attempt)>,
+) -> impl Iterator<Item = (Position, Attempt)> {
+    let mut bytes = 0;
+    ends.take_while(move |(_, attempt)| {
+        if let Attempt::Done(text) | Attempt::GivenUp(text) | Attempt::Failed(text) = attempt {
+            bytes += text.len();
+        }
+        bytes <= MAX_RUNNING_EFFECTS * MAX_EFFECT_BYTES
+    })
+}
+
 type Checked = Result<Vec<(Position, Effect)>, Unlisted>;
 
 /// Why the effects of a state machine cannot be listed. The texts are one line.
@@ -214,11 +222,11 @@ fn summary(Effect { id, name, time_ms, data }: &Effect) -> Summary {
     Summary { id: id.clone(), name: one_line(name), time_ms: *time_ms, data: shown }
 }
 
-/// Outcomes must fit into an entry, and errors into a line of `status`.
-fn bounded(mut attempt: Attempt) -> Attempt {
+/// Outcomes must fit into an entry, and errors into a line of `status`. Tables bound their results themselves.
+fn bounded(mut attempt: Attempt, has_tables: bool) -> Attempt {
     match &mut attempt {
         // A helper file has cut a result that has just this length.
-        Attempt::Done(result) if result.len() >= MAX_EFFECT_BYTES => {
+        Attempt::Done(result) if result.len() >= MAX_EFFECT_BYTES && !has_tables => {
             return Attempt::GivenUp(super::RESULT_TOO_LONG.to_owned());
         }
         Attempt::GivenUp(reason) => reason.truncate(reason.floor_char_boundary(MAX_EFFECT_BYTES)),

@@ -98,6 +98,10 @@ pub fn obey<M: Machine, T>(
             let purged = tables_of(machine).map(RunsOnce::purge).transpose()?;
             purged.map(|it| it.err().map(|why| Answer::NotPurged(why.to_string())))
         }
+        Order::InterruptEffects(_) => tables_of(machine).map(|it| {
+            it.interrupt_effects();
+            None
+        }),
         Order::KeepTables(_) => return Ok(Err(OrderError::Invalid)),
     };
     Ok(answer.ok_or(OrderError::NoTables))

@@ -7,7 +7,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::time::{Duration, Instant};
 
@@ -18,13 +18,13 @@ use protocol::machine::versions::Version;
 
 use super::error::ProgramError;
 use super::instance::{Instance, Open};
+use super::job::{Ended, Job, Reach};
 use super::launcher::Launcher;
 use super::lock::{self, LOCK_FILE};
-use super::performer::{NO_TRY, Performer};
+use super::performer::Performer;
 use super::processes::spawn;
-use super::tracebacks::Tracebacks;
 use crate::attachment::Attachment;
-use crate::machine::{MachineError, failed_attempt};
+use crate::machine::MachineError;
 
 /// A process ends after this time without an effect.
 const IDLE_LIMIT: Duration = Duration::from_mins(1);
@@ -36,7 +36,6 @@ pub(crate) struct EffectWorkers<L: Launcher> {
     directory: PathBuf,
     open: Arc<Open<L>>,
     slots: Vec<Slot>,
-    tracebacks: Tracebacks,
 }
 
 /// A thread, which owns at most one process.
@@ -47,47 +46,10 @@ struct Slot {
     thread: Receiver<()>,
 }
 
-struct Job {
-    effect: Effect,
-    attempt: u32,
-    /// See [`Performer::begin_try`].
-    tries: Option<Arc<AtomicU32>>,
-    owner: Attachment,
-    version: Option<Version>,
-    end: SyncSender<Attempt>,
-    tracebacks: Tracebacks,
-}
-
-impl Job {
-    fn perform<L: Launcher>(&self, program: &Instance<L>) -> Result<Attempt, MachineError> {
-        let Effect { name, data, .. } = &self.effect;
-        if let Some(reason) = program.inspect(WorkKind::Effect, name, data)? {
-            return Ok(Attempt::Failed(reason));
-        }
-        let end = program.attempt(&self.effect, self.attempt, &self.tracebacks);
-        if let Some(tries) = &self.tries
-            && !matches!(&end, Ok(Attempt::Failed(error)) if lacks_effect(error, name))
-        {
-            tries.store(self.attempt, Ordering::Release);
-        }
-        end
-    }
-
-    fn finish(self, end: Result<Attempt, MachineError>) {
-        let mut end = end.unwrap_or_else(|error| Attempt::Failed(error.to_string()));
-        if let Attempt::Failed(reason) = &mut end
-            && self.tries.is_some_and(|tries| tries.load(Ordering::Acquire) < self.attempt)
-        {
-            reason.insert_str(0, NO_TRY);
-        }
-        drop(self.end.send(end));
-    }
-}
-
 impl<L: Launcher> EffectWorkers<L> {
     /// Ends the processes that a killed `state-machine` has left behind.
-    pub(crate) fn new(directory: PathBuf, open: Arc<Open<L>>, tracebacks: Tracebacks) -> Self {
-        let workers = Self { directory, open, slots: Vec::new(), tracebacks };
+    pub(crate) fn new(directory: PathBuf, open: Arc<Open<L>>) -> Self {
+        let workers = Self { directory, open, slots: Vec::new() };
         (0..MAX_RUNNING_EFFECTS).for_each(|number| workers.kill(number));
         workers
     }
@@ -114,18 +76,6 @@ impl<L: Launcher> EffectWorkers<L> {
         }
         Ok(&self.slots[number])
     }
-
-    fn hand_over(&mut self, job: impl FnOnce(SyncSender<Attempt>) -> Job) -> Receiver<Attempt> {
-        let slot = match self.free_slot() {
-            Ok(slot) => slot,
-            Err(error) => return failed_attempt(error.to_string()),
-        };
-        let (end, ended) = mpsc::sync_channel(1);
-        slot.is_busy.store(true, Ordering::Release);
-        // If the thread is gone, the receiver says so.
-        drop(slot.jobs.try_send(job(end)));
-        ended
-    }
 }
 
 impl<L: Launcher> Performer for EffectWorkers<L> {
@@ -136,20 +86,21 @@ impl<L: Launcher> Performer for EffectWorkers<L> {
         owner: Attachment,
         version: Option<Version>,
     ) -> Receiver<Attempt> {
-        let tracebacks = self.tracebacks.clone();
-        self.hand_over(|end| Job { effect, attempt, tries: None, owner, version, end, tracebacks })
+        let (end, ended) = mpsc::sync_channel(1);
+        let finish = Box::new(move |it: Ended| drop(end.send(it.attempt)));
+        self.begin_job(Job { effect, attempt, owner, version, level: None, stop: None, finish });
+        ended
     }
 
-    fn begin_try(
-        &mut self,
-        effect: Effect,
-        attempt: u32,
-        tries: &Arc<AtomicU32>,
-        owner: Attachment,
-        version: Option<Version>,
-    ) -> Receiver<Attempt> {
-        let (tries, tracebacks) = (Some(Arc::clone(tries)), self.tracebacks.clone());
-        self.hand_over(|end| Job { effect, attempt, tries, owner, version, end, tracebacks })
+    fn begin_job(&mut self, job: Job) {
+        match self.free_slot() {
+            Ok(slot) => {
+                slot.is_busy.store(true, Ordering::Release);
+                // If the thread is gone, the receiver says so.
+                drop(slot.jobs.try_send(job));
+            }
+            Err(error) => (job.finish)(Ended::failed(Reach::NotCalled, error.to_string())),
+        }
     }
 }
 
@@ -175,13 +126,17 @@ fn work<L: Launcher>(jobs: &Receiver<Job>, is_busy: &AtomicBool, directory: &Pat
     loop {
         match jobs.recv_timeout(IDLE_LIMIT) {
             Ok(job) => {
-                let attempt = attempt(&mut process, &job, directory, open);
+                let ended = attempt(&mut process, &job, directory, open)
+                    .unwrap_or_else(|error| Ended::failed(Reach::NotCalled, error.to_string()));
                 // What a failed attempt has left must not run beside the next one.
-                if matches!(attempt, Ok(Attempt::Failed(_))) && lock::descendants(&lock).len() > 1 {
+                if matches!(ended.attempt, Attempt::Failed(_))
+                    && process.is_some()
+                    && lock::descendants(&lock).len() > 1
+                {
                     end(process.take(), &lock);
                 }
                 is_busy.store(false, Ordering::Release);
-                job.finish(attempt);
+                (job.finish)(ended);
             }
             Err(RecvTimeoutError::Timeout) => end(process.take(), &lock),
             Err(RecvTimeoutError::Disconnected) => return end(process, &lock),
@@ -195,12 +150,13 @@ fn end<L: Launcher>(process: Option<Instance<L>>, lock: &Path) {
     }
 }
 
+/// After an error, the function of the effect was not called.
 fn attempt<L: Launcher>(
     process: &mut Option<Instance<L>>,
     job: &Job,
     directory: &Path,
     open: &Open<L>,
-) -> Result<Attempt, MachineError> {
+) -> Result<Ended, MachineError> {
     let fits = |it: &mut Instance<L>| it.version() == job.version && it.check().is_ok();
     let lock = directory.join(LOCK_FILE);
     let mut program = if let Some(program) = process.take_if(fits) {
@@ -214,16 +170,28 @@ fn attempt<L: Launcher>(
         program.start(&job.owner).map_err(failed)?;
         program
     };
-    match job.perform(&program) {
-        Ok(attempt) => {
+    let (Effect { name, data, .. }, mut reach) = (&job.effect, Reach::NotCalled);
+    let ended = program.inspect(WorkKind::Effect, name, data).and_then(|unfit| match unfit {
+        Some(why) => Ok(Ended::failed(reach, why)),
+        None if job.is_stopped() => Ok(Ended::failed(reach, "")),
+        None => {
+            reach = Reach::Called;
+            program.attempt(job)
+        }
+    });
+    Ok(match ended {
+        Ok(mut ended) => {
             *process = Some(program);
-            Ok(attempt)
+            if matches!(&ended.attempt, Attempt::Failed(error) if lacks_effect(error, name)) {
+                ended.reach = Reach::NotCalled;
+            }
+            ended
         }
         Err(error) => {
             // Kills the process.
             let failure = MachineError::Program(format!("in an effect: {error}"));
             lock::end_descendants(&lock, || drop(program.recover(failure)));
-            Err(error)
+            Ended::failed(reach, error.to_string())
         }
-    }
+    })
 }

@@ -19,7 +19,7 @@ use serde_json::value::RawValue;
 use super::frame::{self, ApplyFrame};
 
 /// Longest line of a program (16 MiB).
-pub(super) const MAX_LINE_BYTES: usize = 16 << 20;
+pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
 /// The protocol versions of this build: lowest and highest.
 pub(super) const PROTOCOL: [u64; 2] = [1, 1];
 
@@ -128,6 +128,10 @@ pub(crate) enum Request<'a> {
         #[serde(skip)]
         effect: &'a Bytes,
         attempt: u32,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        level: Option<u16>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        stop_file: Option<&'a str>,
     },
     Snapshot {
         file: &'a str,
@@ -362,7 +366,8 @@ pub struct Answer {
     #[serde(deserialize_with = "even_null")]
     pub(crate) value: Option<Box<RawValue>>,
     pub(crate) kind: Option<AnyText>,
-    /// These two are remarks about a run. Any values, for the same reason.
+    /// These three are remarks about a run. Any values, for the same reason.
+    pub(crate) data: Option<Box<RawValue>>,
     pub(super) traceback: Option<AnyText>,
     pub(crate) timeless: serde_json::Value,
     pub(super) max_line_bytes: Option<usize>,

@@ -15,8 +15,8 @@
 //! | `running` | requests to a running program, and the checks of its answers |
 //! | `launcher`, `performer` | the traits by which simulations replace the processes |
 //! | `effect_workers` | further processes of the program, which perform its effects |
-//! | `shared_effects` | one further process, which performs many effects at a time |
-//! | `tracebacks` | brings the traceback of a failed effect from its process to the tables |
+//! | `shared_effects` | further processes, each of which performs many effects at a time |
+//! | `job` | an attempt at an effect for one of these processes, how it is stopped, and how it has ended |
 //! | `process` | the conversation with a running program: requests, answers, deadlines |
 //! | `socket` | waits for a program to connect to the Unix socket |
 //! | `child`, `stderr` | the child process: its start, its end, and what it prints |
@@ -35,6 +35,7 @@ pub(crate) mod error;
 mod failures;
 mod frame;
 pub(crate) mod instance;
+pub(crate) mod job;
 mod late;
 pub(crate) mod launcher;
 pub(crate) mod limits;
@@ -49,7 +50,6 @@ pub(crate) mod running;
 pub(crate) mod shared_effects;
 pub(crate) mod socket;
 mod stderr;
-pub(crate) mod tracebacks;
 
 pub(crate) use child::PROGRAM_VARIABLE;
 pub(crate) use error::ProgramError;

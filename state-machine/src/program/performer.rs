@@ -6,10 +6,8 @@ use std::sync::mpsc::Receiver;
 
 use protocol::machine::versions::Version;
 
+use super::job::Job;
 use crate::machine::{Attachment, Attempt, Effect, failed_attempt};
-
-/// Stands before the error of an attempt that has not reached the function of its effect.
-pub(crate) const NO_TRY: &str = "it cannot run, and uses up no try: ";
 
 /// An effect worker: it performs the effects of a program. Simulations have a scripted one.
 pub trait Performer: Send + 'static {
@@ -36,6 +34,9 @@ pub trait Performer: Send + 'static {
         tries.store(number, Ordering::Release);
         self.begin(effect, number, owner, version)
     }
+
+    /// Only Outrigger's own effect workers get this call.
+    fn begin_job(&mut self, _job: Job) {}
 }
 
 /// Returns the attempt of a program that has no performer.

@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use protocol::machine::CommandResult;
-use protocol::machine::agenda::{Attempt, Effect};
+use protocol::machine::agenda::Attempt;
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 
 use super::error::ProgramError;
+use super::job::Job;
 use super::message::{Answer, AnyText, Encoding, MAX_LINE_BYTES, Message, Request};
 use crate::attachment::Attachment;
 use crate::tables::Declaration;
@@ -132,21 +133,18 @@ impl<C: Conversation> Running<C> {
         self.conversation.borrow_mut().ask_late(op, id, &request.encode(self.encoding, id), limit)
     }
 
-    /// Also returns the traceback of a failure.
-    pub(super) fn perform(
-        &self,
-        effect: &Effect,
-        attempt: u32,
-        time: Duration,
-    ) -> Result<(Attempt, Option<String>), ProgramError> {
-        let mut json = serde_json::to_vec(effect).expect("strings and numbers can be encoded");
+    pub(super) fn perform(&self, job: &Job, time: Duration) -> Result<Answer, ProgramError> {
+        let mut json = serde_json::to_vec(&job.effect).expect("strings and numbers can be encoded");
         // In JSON, they can only be white space. A list in a frame may have them.
         json.retain(|byte| *byte != b'\n' && *byte != b'\r');
-        let request = Request::Perform { effect: &Bytes::from(json), attempt };
+        let request = Request::Perform {
+            effect: &Bytes::from(json),
+            attempt: job.attempt,
+            level: job.level,
+            stop_file: job.stop_file(),
+        };
         let id = self.new_id();
-        let answer = self.exchange("perform", id, &request.encode(self.encoding, id), time)?;
-        let traceback = answer.traceback();
-        Ok((attempt_of(answer)?, traceback))
+        self.exchange("perform", id, &request.encode(self.encoding, id), time)
     }
 }
 

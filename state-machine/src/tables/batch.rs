@@ -13,7 +13,8 @@ use protocol::machine::timers::Work;
 use super::entry::{Manner, Plans, Step, kept, needs_run};
 use super::run::{Broken, End, Kind, Ran, Rules, Run, seed, too_slow};
 use super::sql::{Sql, failure};
-use super::{Tables, store_position, work};
+use super::writes::Journal;
+use super::{Tables, editions, store_position, work};
 use crate::machine::{CommandResult, Entry, LogId, MAX_TRACES, MachineError, Position};
 
 /// Why no entry of a batch was applied.
@@ -58,6 +59,14 @@ pub(crate) fn has_time(entry: &Entry) -> bool {
     entry.header.time_ms > 0 || needs_run(entry)
 }
 
+fn unmigrated(entry: u64, error: MachineError) -> Fault {
+    if let MachineError::Program(reason) = error {
+        Fault::Migration { entry, reason }
+    } else {
+        Fault::Machine(error)
+    }
+}
+
 impl Tables {
     pub(crate) fn apply(
         &mut self,
@@ -99,11 +108,7 @@ impl Tables {
             (guard.index, guard.time_ms, guard.caller) = (entry, time_ms, None);
             (guard.seed, guard.secret) = (seed(self.cluster, entry, time_ms, u64::MAX), None);
         }
-        match self.run_migrations() {
-            Ok(_) => Ok(Some(entry)),
-            Err(MachineError::Program(reason)) => Err(Fault::Migration { entry, reason }),
-            Err(error) => Err(Fault::Machine(error)),
-        }
+        self.run_migrations().map(|_| Some(entry)).map_err(|error| unmigrated(entry, error))
     }
 
     fn try_batch(
@@ -124,6 +129,8 @@ impl Tables {
                 continue;
             }
             time_ms = entry.header.time_ms;
+            editions::admit(self, &self.sql)
+                .map_err(|it| Stop::Fault(unmigrated(last.index, it)))?;
             let step = Step::new(self, ended, &mut plans, rules, last.index, time_ms);
             let (result, writes) = step.apply(entry)?;
             results.push(result);
@@ -160,6 +167,11 @@ impl Manner for Ended {
         let stuck = tables.stuck.get(&(run.index, place)).filter(|_| run.kind != Kind::Command);
         let stuck = stuck.cloned().flatten().map(End::Failed);
         stuck.or_else(|| self.0.get(&(run.index, place)).cloned())
+    }
+
+    /// Only the tests of a program have a journal here.
+    fn begin_run(&mut self, sql: &Sql) {
+        sql.journal.borrow_mut().iter_mut().for_each(Journal::begin_run);
     }
 
     fn judge(

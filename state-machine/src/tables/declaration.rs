@@ -16,6 +16,7 @@ use serde_json::{Map, Value};
 
 pub(super) use self::layouts::flyway;
 pub(crate) use self::strays::Stray;
+use super::editions;
 use super::schedules::Schedules;
 use super::writes::Migration;
 use crate::machine::MachineError;
@@ -25,6 +26,7 @@ use crate::machine::MachineError;
 pub(crate) struct Declaration {
     #[serde(skip)]
     pub(super) name: String,
+    pub(super) edition: Option<u16>,
     /// Where `migrations` were read.
     pub(crate) directory: Option<PathBuf>,
     pub(super) migrations: Vec<Migration>,
@@ -110,6 +112,8 @@ pub(crate) enum DeclarationError {
         "the effect {0} needs an at_once from 1 to {MAX_AT_ONCE}, and a per_second and a timeout above 0"
     )]
     Limits(String),
+    #[error("this node knows only the edition {known}, not {0}: upgrade Outrigger", known = editions::KNOWN)]
+    Edition(u16),
     #[error(transparent)]
     Layout(#[from] layouts::LayoutError),
 }
@@ -132,6 +136,9 @@ impl Declaration {
         }
         if let Some((name, _)) = it.effects.iter().find(|(_, it)| !it.is_valid()) {
             return Err(DeclarationError::Limits(name.clone()));
+        }
+        if let Some(edition) = it.edition.filter(|it| *it != editions::KNOWN) {
+            return Err(DeclarationError::Edition(edition));
         }
         if let Some(directory) = &it.directory {
             let mut found = layouts::read(directory)?;

@@ -11,7 +11,7 @@ use std::cell::OnceCell;
 
 use protocol::client::NO_ROOM;
 use protocol::internal::edits::Edit;
-use protocol::internal::{NOT_APPLIED, WORKFLOWS_LEVEL};
+use protocol::internal::{EDITIONS_LEVEL, NOT_APPLIED, WORKFLOWS_LEVEL};
 use protocol::level::{Level, SOUND_TABLES};
 use protocol::machine::failure::{RAISED, at_entries, one_line};
 use protocol::machine::tables::{Invocation, Refusal, SQL_QUERY};
@@ -20,6 +20,7 @@ use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
 use xxhash_rust::xxh3::Xxh3;
 
+use self::wake::Budget;
 use super::edits::{self, Script};
 use super::run::{Answers, End, Kind, OneRequest, Ran, Rules, Run, is_mistake};
 use super::secret::Secret;
@@ -27,7 +28,7 @@ use super::sql::{CONSTRAINT, Failure, Sql};
 use super::work::{self, Followers, Task};
 use super::workflows::{self, Agent};
 use super::writes::Journal;
-use super::{Tables, keys, schedules};
+use super::{Tables, editions, keys, schedules};
 use crate::machine::{Agenda, CommandResult, Entry, EntryKind, Event, Position};
 use crate::mishaps::FAILURES_PER_ENTRY;
 
@@ -43,7 +44,7 @@ pub(super) trait Manner {
     /// Returns how a run ends for which the program must not be called.
     fn known_end(&mut self, tables: &Tables, run: &Run<'_>, place: u64) -> Option<End>;
 
-    fn begin_run(&mut self, _sql: &Sql) {}
+    fn begin_run(&mut self, sql: &Sql);
 
     /// Decides whether a run has a result.
     fn judge(
@@ -110,6 +111,7 @@ pub(super) struct Step<'a, M> {
     number: u64,
     /// The workflows that can go on.
     woken: Vec<String>,
+    budget: Budget,
     writes: Xxh3,
     /// Whether the node has refused its command for a backlog. Nothing else is refused for one.
     is_overloaded: bool,
@@ -139,6 +141,7 @@ impl<'a, M: Manner> Step<'a, M> {
             place: 0,
             number: 0,
             woken: Vec::new(),
+            budget: Budget::default(),
             writes,
             is_overloaded: false,
             tried: None,
@@ -153,6 +156,10 @@ impl<'a, M: Manner> Step<'a, M> {
         if self.tables.level >= WORKFLOWS_LEVEL && !self.tables.sql.has_workflows() {
             workflows::begin(self.tables)?;
         }
+        if self.tables.level >= EDITIONS_LEVEL {
+            editions::follow(self.tables)?;
+        }
+        self.budget.is_for_replays = edit.is_none() && event == Some(Event::default());
         if let Some(back_ms) = event.as_ref().and_then(|event| event.back_ms) {
             work::set_back(&self.tables.sql, back_ms)?;
             self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
@@ -309,7 +316,8 @@ impl<'a, M: Manner> Step<'a, M> {
         while fired < TIMERS_PER_ENTRY
             && failures < FAILURES_PER_ENTRY
             && (fired == 0 || self.manner.may_fire_more(self.tables))
-            && let Some(timer) = work::take_due(&self.tables.sql, self.index, self.time_ms)?
+            && let Some(timer) =
+                work::take_due(&self.tables.sql, self.index, self.time_ms, self.budget.takes_any())?
         {
             let rule = self.tables.declaration.schedules.get(&timer.name).map(|it| &it.rule);
             // An earlier version can have planned it.

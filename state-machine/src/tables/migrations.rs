@@ -32,7 +32,7 @@ use super::guard::Mode;
 use super::sql::{Failure, Sql, failure, quoted};
 use super::values::MAX_VALUE_BYTES;
 use super::writes::Migration;
-use super::{DIRECTORY, FILE, Scrutiny, Tables, advice, import};
+use super::{DIRECTORY, FILE, Scrutiny, Tables, advice, editions, import};
 use crate::machine::MachineError;
 
 /// For `state-machine`: its cluster has had the checks of migrations from its beginning.
@@ -122,6 +122,15 @@ impl Tables {
         // The log has them, and before them perhaps the repair of the data at which they would fail now.
         if self.is_scratch || self.level < protocol::internal::RESULTS_LEVEL {
             pending.try_out(time_ms)?;
+        }
+        // A node finds this out at the first entry of the version, when commands wait.
+        if self.is_scratch
+            && sql
+                .note_schema()
+                .and_then(|()| editions::is_new(self, sql))
+                .map_err(failure(DOING))?
+        {
+            pending.try_at(time_ms, || editions::admit(self, sql))?;
         }
         Ok(!pending.is_empty())
     }
@@ -284,7 +293,7 @@ impl<'a> Pending<'a> {
             return Ok(());
         }
         let now_ms = UNIX_EPOCH.elapsed().map_or(0, |it| it.as_millis().try_into().unwrap_or(0));
-        let Err(stop) = self.try_at(if time_ms == 0 { now_ms } else { time_ms }) else {
+        let Err(stop) = self.try_at(if time_ms == 0 { now_ms } else { time_ms }, || Ok(())) else {
             return Ok(());
         };
         // An earlier release may have run a down section, on which later migrations rely.
@@ -299,17 +308,23 @@ impl<'a> Pending<'a> {
         match stop {
             Stop::Rule(_) if may_be_time => Ok(()),
             Stop::Rows(error) if may_be_time => {
-                let long_ago = self.try_at(0).map_err(|stop| MachineError::from(stop).to_string());
+                let long_ago =
+                    self.try_at(0, || Ok(())).map_err(|stop| MachineError::from(stop).to_string());
                 if long_ago == Err(error.to_string()) { Err(error) } else { Ok(()) }
             }
             Stop::Rule(error) | Stop::Rows(error) | Stop::Other(error) => Err(error),
         }
     }
 
-    fn try_at(&self, time_ms: u64) -> Result<(), Stop> {
+    /// `check` sees the tables as the migrations leave them.
+    fn try_at(
+        &self,
+        time_ms: u64,
+        check: impl FnOnce() -> Result<(), MachineError>,
+    ) -> Result<(), Stop> {
         self.sql.guard().time_ms = time_ms;
         self.sql.order("BEGIN IMMEDIATE")?;
-        let outcome = self.apply(Some(LIMIT));
+        let outcome = self.apply(Some(LIMIT)).and_then(|()| check().map_err(Stop::Other));
         self.sql.roll_back().and_then(|()| self.sql.note_schema())?;
         outcome
     }

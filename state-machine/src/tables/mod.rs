@@ -11,6 +11,7 @@
 //! | module | content |
 //! |---|---|
 //! | `declaration` | what a program says about itself; its migrations |
+//! | `editions` | the rules that a program asks for; the stored times that do not fit them |
 //! | `entry` | what one entry does: due timers, and then its event or its command |
 //! | `once` | the leader runs entries in a transaction that stays open |
 //! | `writes`, `repeat` | the statements that an entry has written; each copy executes them, without the program |
@@ -48,6 +49,7 @@ mod conversion;
 mod copies;
 mod cursors;
 mod declaration;
+mod editions;
 mod edits;
 mod entry;
 mod export;
@@ -119,6 +121,7 @@ pub(crate) use self::run::{
 };
 use self::sql::{Sql, failure};
 use self::syncs::Syncer;
+pub(crate) use self::work::EffectTerms;
 pub use self::workflows::note_trial;
 pub use self::writes::describe_writes;
 use crate::files::{create_directory, sync_directory};
@@ -301,6 +304,7 @@ impl Tables {
         self.is_behind = self.admit_migrations(&declaration)?;
         self.database.numbers.declare(&declaration);
         self.database.announcer.everything();
+        self.proofs.has_edition = declaration.edition.is_some();
         self.declaration = declaration;
         self.proofs.look(&self.sql).map_err(failure("reading the workflows"))
     }

@@ -20,7 +20,7 @@ use super::secret::Secret;
 use super::sql::{Sql, failure};
 use super::workflows::Unproven;
 use super::writes::{Journal, drawn_key};
-use super::{Tables, checkpoints, room, work};
+use super::{Tables, checkpoints, editions, room, work};
 use crate::machine::{CommandResult, Entry, MachineError, Position};
 
 /// No further entry begins after so many bytes of results and writes (1 MiB).
@@ -159,6 +159,7 @@ impl Once<'_> {
             migrate(tables, index, time_ms)?;
             room::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
         }
+        editions::admit(tables, &tables.sql).map_err(|error| unmigrated(index, error))?;
         let rules = self.terms.rules;
         let result: CommandResult =
             Step::new(tables, self, plans, rules, index, time_ms).apply(entry)?.0;
@@ -221,8 +222,15 @@ fn migrate(tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
             });
             Ok(())
         }
-        Err(MachineError::Program(reason)) => Err(setback(index, None, Cause::Migrations, &reason)),
-        Err(error) => Err(Stop::Machine(error)),
+        Err(error) => Err(unmigrated(index, error)),
+    }
+}
+
+fn unmigrated(index: u64, error: MachineError) -> Stop {
+    if let MachineError::Program(reason) = &error {
+        setback(index, None, Cause::Migrations, reason)
+    } else {
+        Stop::Machine(error)
     }
 }
 

@@ -34,6 +34,8 @@ pub(crate) struct Reader {
     sql: Option<Sql>,
     database: Arc<Database>,
     cluster: u128,
+    /// Time for a query of the program.
+    pub(super) limit: Duration,
 }
 
 #[derive(Deserialize)]
@@ -58,7 +60,7 @@ pub(crate) fn unavailable(detail: impl Into<String>) -> CommandResult {
 
 impl Reader {
     pub(crate) fn new(database: Arc<Database>, cluster: u128) -> Self {
-        Self { sql: None, database, cluster }
+        Self { sql: None, database, cluster, limit: QUERY_LIMIT }
     }
 
     /// Closes its connection, which would keep the space of a file that was replaced.
@@ -100,7 +102,7 @@ impl Reader {
             Ok(query) => return Ok(declaration.unknown("query", query.name).into_result()),
             Err(refusal) => return Ok(refusal.into_result()),
         };
-        let database = Arc::clone(&self.database);
+        let (database, limit) = (Arc::clone(&self.database), self.limit);
         let ran = self.read(declaration, patience, |sql, index, cluster| {
             let Invocation { name, args, .. } = &query;
             if *name == SQL_QUERY {
@@ -122,7 +124,7 @@ impl Reader {
                 cause: None,
                 remarks: OnceCell::new(),
             };
-            let mut answers = Answers::new(sql, &run, cluster, QUERY_LIMIT);
+            let mut answers = Answers::new(sql, &run, cluster, limit);
             answers.words = watched.map(|_| Words::default());
             let ran = answers.run(rules, 0)?;
             answers.count(&database.numbers, &ran);
@@ -135,7 +137,7 @@ impl Reader {
             Ok(Ran::Ended(End::Value(value))) => CommandResult::Done(value),
             Ok(Ran::Ended(End::Refused(refusal))) => refusal.into_result(),
             Ok(Ran::Ended(End::Raised(error) | End::Failed(error))) => query_failed(error),
-            Ok(Ran::Slow) => query_failed(too_slow(QUERY_LIMIT)),
+            Ok(Ran::Slow) => query_failed(too_slow(limit)),
             Ok(Ran::Broken(broken)) => return Err(broken),
             Err(error) => {
                 if is_damage(&error) {

@@ -218,6 +218,9 @@ pub(super) fn execute(
     if writes.adds_workflows {
         workflows::add_tables(sql)?;
     }
+    if writes.adds_editions {
+        super::editions::add_columns(sql)?;
+    }
     for (number, statement) in (1..).zip(&writes.statements) {
         prepare(statement.key.as_deref(), statement.caller.as_ref());
         sql.set_counters(Counters { last_rowid: statement.last_rowid, changes: statement.changes });

@@ -22,7 +22,7 @@ use super::numbers::{Ending, Numbers};
 use super::sql::{CONSTRAINT, Failure, INVALID_VALUE, LAST_ROWID, Sql, rejected};
 use super::stopwatch::Stopwatch;
 use super::values;
-use super::work::{self, MAX_ARGS_BYTES, NewEffect};
+use super::work::{self, MAX_DETAIL_BYTES, NewEffect, Sizes};
 use super::workflows::{self, Agent};
 use super::writes::{Counters, Journal, MAX_RUN_BYTES};
 use crate::machine::Position;
@@ -87,12 +87,14 @@ pub(crate) struct Run<'a> {
     pub(crate) remarks: OnceCell<Remarks>,
 }
 
-/// What a program says about a run besides its [`End`]. No result depends on it, so it never enters the log.
-#[derive(Debug)]
+/// What a program says about a run besides its [`End`]. No client's answer depends on it.
+#[derive(Debug, Default)]
 pub(crate) struct Remarks {
     pub(crate) traceback: Option<String>,
     /// Whether the library knows that a query has not read the time.
     pub(crate) is_timeless: bool,
+    /// The attributes of a step's refusal, for its workflow.
+    pub(crate) refusal_data: Option<Box<RawValue>>,
 }
 
 impl Run<'_> {
@@ -140,6 +142,8 @@ pub(crate) struct Said {
     pub(crate) refused: Option<String>,
     /// Of the refusal.
     pub(crate) kind: Option<String>,
+    /// See [`Remarks::refusal_data`].
+    pub(crate) data: Option<Box<RawValue>>,
     pub(crate) error: Option<String>,
 }
 
@@ -156,7 +160,7 @@ impl Said {
         Err(match self {
             Self { error: Some(error), .. } => End::Raised(error),
             Self { refused: Some(mut detail), kind, .. } => {
-                detail.truncate(detail.floor_char_boundary(MAX_ARGS_BYTES));
+                detail.truncate(detail.floor_char_boundary(MAX_DETAIL_BYTES));
                 let kind = kind.filter(|it| tables::is_name(it));
                 End::Refused(Refusal::new(kind.as_deref().unwrap_or("Refused"), detail))
             }
@@ -322,11 +326,15 @@ impl<'a> Answers<'a> {
         Ok(match (self.ended.take().transpose()?, end) {
             (_, Err(broken)) => Ran::Broken(broken),
             (None, Ok(End::Value(value)))
-                if self.run.kind == Kind::Step && value.len() > MAX_ARGS_BYTES =>
+                if self.run.kind == Kind::Step
+                    && let Some(why) = Sizes::of(self.sql).long_result(&value) =>
             {
-                Ran::Ended(End::Failed(workflows::LONG_RESULT.to_owned()))
+                Ran::Ended(End::Failed(why))
             }
-            (None, Ok(End::Value(value))) if value.len() > MAX_RESULT_BYTES => {
+            // The value of a replay has the arguments of all its next steps, and the journal has the limit for those.
+            (None, Ok(End::Value(value)))
+                if value.len() > MAX_RESULT_BYTES && self.run.kind != Kind::Workflow =>
+            {
                 let most = MAX_RESULT_BYTES >> 20;
                 Ran::Ended(End::Failed(format!("its result has more than {most} MiB")))
             }
@@ -464,7 +472,7 @@ impl<'a> Answers<'a> {
             return Err(rejected(workflows::NEEDS_LEVEL));
         }
         let start = ask.start.as_ref().map(|name| {
-            let args = arguments(name, ask.args)?;
+            let args = arguments(name, ask.args, Sizes::of(self.sql))?;
             Ok((name, self.next_cause(name, &args)?.unwrap_or_default(), args))
         });
         let (start, &Run { index, time_ms, .. }) = (start.transpose()?, self.run);
@@ -493,7 +501,7 @@ impl<'a> Answers<'a> {
             return Err(rejected("a request needs one of sql, timer, cancel and effect"));
         };
         ask.then.iter().try_for_each(|name| check_name(name))?;
-        let args = arguments(name, ask.args)?;
+        let args = arguments(name, ask.args, Sizes::of(self.sql))?;
         let cause = self.next_cause(name, &args)?;
         let (at, time_ms) = (Position(self.run.index, self.number), self.run.time_ms);
         let later = |ms: u64| time_ms.saturating_add(ms).min(MAX_TIME_MS);
@@ -558,12 +566,19 @@ pub(super) fn check_name(name: &str) -> Result<(), Failure> {
 }
 
 /// Checks the name of a function and its arguments, and returns these as they are stored.
-pub(super) fn arguments(name: &str, args: Option<&RawValue>) -> Result<Box<RawValue>, Failure> {
+pub(super) fn arguments(
+    name: &str,
+    args: Option<&RawValue>,
+    most: Sizes,
+) -> Result<Box<RawValue>, Failure> {
     check_name(name)?;
     let args =
         tables::arguments(args.map(RawValue::get).filter(|it| *it != "null").unwrap_or("{}"));
-    args.ok().filter(|it| it.get().len() <= MAX_ARGS_BYTES).ok_or_else(|| {
-        let detail = format!("the arguments of {name} must be an object of at most 64 KiB");
+    args.ok().filter(|it| it.get().len() <= most.value).ok_or_else(|| {
+        let detail = format!(
+            "the arguments of {name} must be an object of at most {} KiB",
+            most.value >> 10
+        );
         Failure::Rejected { kind: INVALID_VALUE, code: 0, detail }
     })
 }

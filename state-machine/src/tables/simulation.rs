@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use protocol::client::MAX_COMMAND_BYTES;
+use protocol::machine::agenda::MAX_EFFECT_BYTES;
 use protocol::machine::timers::{MAX_LISTED, Selection};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -17,8 +19,10 @@ use serde_json::{Value, json};
 use super::run::{Said, error_reply, request};
 use super::sql::Failure;
 use super::workflows;
-use super::{Broken, Declaration, End, Fault, Reader, Reply, Rules, Run, Tables};
+use super::writes::Journal;
+use super::{Broken, Declaration, End, Fault, Reader, Remarks, Reply, Rules, Run, Tables};
 use crate::machine::{CommandResult, Effect, Entry, Event, MachineError, Position};
+use crate::program::message::MAX_LINE_BYTES;
 
 /// A debugger may hold the test.
 const LIMIT: Duration = Duration::from_hours(1);
@@ -64,11 +68,28 @@ impl<R: BufRead, W: Write> Test<R, W> {
 
     fn converse(&self, run: &Run<'_>, reply: &mut Reply<'_>) -> io::Result<End> {
         self.write(&request(run))?;
+        let mut is_too_long = false;
         loop {
-            match serde_json::from_str::<Said>(&self.read()?)?.answer(Instant::now() + LIMIT, reply)
-            {
+            let line = self.read()?;
+            let mut said: Said = serde_json::from_str(&line)?;
+            is_too_long |= line.len() > MAX_LINE_BYTES;
+            // A node ends the program. A test must get a reply to its request, and end its run.
+            if is_too_long {
+                if said.ask.is_none() {
+                    return Ok(End::Failed(Broken::TooLong.to_string()));
+                }
+                let error = error_reply("SqlError", &Broken::TooLong.to_string());
+                let members = said.answer(Instant::now() + LIMIT, &mut |_| error.clone());
+                self.write(&members.unwrap_or(error))?;
+                continue;
+            }
+            let remarks = Remarks { refusal_data: said.data.take(), ..Remarks::default() };
+            match said.answer(Instant::now() + LIMIT, reply) {
                 Ok(members) => self.write(&members)?,
-                Err(end) => return Ok(end),
+                Err(end) => {
+                    drop(run.remarks.set(remarks));
+                    return Ok(end);
+                }
             }
         }
     }
@@ -94,6 +115,13 @@ impl Simulation<'_> {
             ));
         }
         match order {
+            Order::Submit(text) | Order::Signed(text, _) | Order::Query(text)
+                if text.len() > MAX_COMMAND_BYTES =>
+            {
+                let why =
+                    format!("too large: {} bytes; the limit is {MAX_COMMAND_BYTES}", text.len());
+                Ok(CommandResult::Refused(why.into()))
+            }
             Order::Execute(text, values) => {
                 let values: Vec<_> = values.iter().map(|it| &**it).collect();
                 let members = match self.tables.run_for_test(&text, &values, self.time_ms) {
@@ -122,8 +150,12 @@ impl Simulation<'_> {
                 {
                     return Err(failed(unfit));
                 }
+                let earlier = Arc::clone(&self.tables.declaration);
                 self.tables.serve(Arc::new(declaration))?;
-                self.apply(Entry::with_event(&Event::default(), 0))?;
+                if let Err(error) = self.apply(Entry::with_event(&Event::default(), 0)) {
+                    // As a cluster goes back.
+                    return self.tables.serve(earlier).and(Err(error));
+                }
                 // As in a cluster, the workflows that have failed go on with the new version.
                 let select = "SELECT entry || '-' || number FROM outrigger_work WHERE workflow IS NOT NULL AND at_ms IS NULL ORDER BY entry, number";
                 for id in self.tables.sql.texts(select).map_err(failed)? {
@@ -145,21 +177,41 @@ impl Simulation<'_> {
             }
             Order::Query(query) => {
                 let mut reader = Reader::new(Arc::clone(self.tables.database()), 0);
+                reader.limit = LIMIT;
                 let program = (self.rules, &*self.tables.declaration);
                 reader
                     .answer(program, query.as_bytes(), self.time_ms, Instant::now())
                     .map_err(failed)
             }
             Order::Advance(ms) => self.advance(self.time_ms.saturating_add(ms)),
-            Order::Finish(mut event) => {
-                let effects = self.tables.effects(Position::default(), usize::MAX)?;
-                let found = effects
-                    .into_iter()
-                    .find(|it| Some(id_for_receiver(it)) == event.effect.as_deref());
-                event.effect = found.map(|it| it.id).or(event.effect);
-                self.apply(Entry::with_event(&event, 0))
-            }
+            Order::Finish(event) => self.finish(*event),
         }
+    }
+
+    /// Does with the end of an effect what its node and the leader do.
+    fn finish(&mut self, mut event: Event) -> Result<CommandResult, MachineError> {
+        let effects = self.tables.effects(Position::default(), usize::MAX)?;
+        if let Some(effect) =
+            effects.into_iter().find(|it| Some(id_for_receiver(it)) == event.effect.as_deref())
+        {
+            let terms =
+                self.tables.terms_of_effect(Position::of(&effect.id).unwrap_or_default(), 1, 0)?;
+            match event.result.as_deref().and_then(|it| terms.long_result(it)) {
+                Some(why) if terms.has_reader => {
+                    return Err(failed(format!(
+                        "the effect {} has happened, but {why}",
+                        effect.name
+                    )));
+                }
+                Some(_) => event.result = None,
+                None => {}
+            }
+            event.effect = Some(effect.id);
+        }
+        if let Some(error) = &mut event.error {
+            error.truncate(error.floor_char_boundary(MAX_EFFECT_BYTES));
+        }
+        self.apply(Entry::with_event(&event, 0))
     }
 
     /// Each timer fires at its own time.
@@ -179,7 +231,11 @@ impl Simulation<'_> {
 
     fn apply(&mut self, mut entry: Entry) -> Result<CommandResult, MachineError> {
         entry.header.time_ms = self.time_ms;
-        match self.tables.apply(self.rules, &[entry]) {
+        // As on a leader, so that the writes of a run have their limit.
+        self.tables.sql.journal.replace(Some(Journal::new(self.time_ms, self.tables.level)));
+        let applied = self.tables.apply(self.rules, &[entry]);
+        self.tables.sql.journal.take();
+        match applied {
             Ok(mut results) => self.plan().map(|()| results.remove(0)),
             Err(
                 Fault::Command { text: reason, .. }

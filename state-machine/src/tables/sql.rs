@@ -94,6 +94,8 @@ struct Schema {
     asks_counters: bool,
     /// The node's own tables are those of level 12.
     has_workflows: bool,
+    /// They are those of level 13.
+    has_editions: bool,
 }
 
 /// Why a statement of a program has no rows.
@@ -566,7 +568,19 @@ impl Sql {
         self.schema.get().has_workflows
     }
 
-    /// The same for any connection.
+    /// Whether they are those of level 13. Only the connection that writes knows that.
+    pub(super) fn has_editions(&self) -> bool {
+        self.schema.get().has_editions
+    }
+
+    /// Runs what a level adds to the node's own tables. The log cannot hold such statements, because those of a leader may change only rows.
+    pub(super) fn extend_own_tables(&self, statements: &str) -> rusqlite::Result<()> {
+        // At a savepoint, a search writes what it has gathered, which a change of the schema would lose.
+        self.db.execute_batch(&format!("SAVEPOINT level; {statements} RELEASE level"))?;
+        self.note_schema()
+    }
+
+    /// Like [`Self::has_workflows`], for any connection.
     pub(super) fn finds_workflows(&self) -> rusqlite::Result<bool> {
         self.db.table_exists(Some("main"), "outrigger_workflows")
     }
@@ -583,6 +597,7 @@ impl Sql {
                 .exists([])?,
             asks_counters: may_ask.iter().any(|it| tokens::calls(it, &guard::COUNTERS)),
             has_workflows: self.finds_workflows()?,
+            has_editions: self.db.column_exists(Some("main"), "outrigger_facts", "edition")?,
         });
         self.note_searches()?;
         self.guard_dates()?;

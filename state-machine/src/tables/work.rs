@@ -1,6 +1,8 @@
 //! Timers, effects and [failed work](protocol::machine::timers) as rows.
 
+use protocol::internal::EDITIONS_LEVEL;
 use protocol::internal::queues::MAX_AT_ONCE;
+use protocol::level::Level;
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
 use protocol::machine::inspection::WorkKind;
 use protocol::machine::timers::{Listing, Selection, Timer, Work};
@@ -14,9 +16,38 @@ use super::writes::Statement;
 use super::{Tables, causes, workflows};
 use crate::machine::{Effect, Event, MachineError, Position};
 
-pub(super) const MAX_ARGS_BYTES: usize = 64 << 10;
+/// Longest text of a refusal (64 KiB).
+pub(super) const MAX_DETAIL_BYTES: usize = 64 << 10;
 /// Characters of the arguments that operators see.
 const SHOWN_CHARS: usize = 200;
+
+/// The limits of what the functions of a program send to each other, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sizes {
+    /// The arguments of a function, a message, or the result of a step.
+    pub(super) value: usize,
+    pub(super) journal: usize,
+}
+
+impl Sizes {
+    pub(super) fn of(sql: &Sql) -> Self {
+        if sql.has_editions() {
+            Self { value: 256 << 10, journal: 12 << 20 }
+        } else {
+            Self { value: 64 << 10, journal: 4 << 20 }
+        }
+    }
+
+    /// Returns why a journal cannot hold this result.
+    pub(super) fn long_result(self, result: &[u8]) -> Option<String> {
+        (result.len() > self.value).then(|| {
+            format!(
+                "its result has more than {} KiB. Keep the data in a table or a file, and return its key",
+                self.value >> 10
+            )
+        })
+    }
+}
 
 /// A call that no client has sent, taken out of its table.
 #[derive(Debug)]
@@ -44,6 +75,18 @@ pub(crate) struct EffectTerms {
     pub(crate) is_last_try: bool,
     /// Whether its workflow no longer wants it.
     pub(crate) is_withdrawn: bool,
+    /// Whether a workflow or an outcome function gets its result.
+    pub(crate) has_reader: bool,
+    /// From level 13 on. Below it, an effect with a result that cannot be used is given up.
+    pub(crate) level: Option<Level>,
+    sizes: Sizes,
+}
+
+impl EffectTerms {
+    /// Returns why no function can get this result.
+    pub(crate) fn long_result(&self, result: &str) -> Option<String> {
+        self.sizes.long_result(result.as_bytes())
+    }
 }
 
 pub(super) struct NewEffect<'a> {
@@ -72,8 +115,8 @@ pub(super) fn effect_id(cluster: u128, at: Position, id: Option<&str>) -> String
     )
 }
 
-/// Reads a column that the tables have only from level 12 on.
-fn newer<T: FromSql>(row: &Row<'_>, column: usize) -> Result<Option<T>> {
+/// Reads a column that the tables have only from some level on.
+pub(super) fn newer<T: FromSql>(row: &Row<'_>, column: usize) -> Result<Option<T>> {
     if column < row.as_ref().column_count() { row.get(column) } else { Ok(None) }
 }
 
@@ -263,8 +306,19 @@ pub(super) fn next_due(sql: &Sql) -> Result<Option<u64>> {
 }
 
 /// Removes the next timer that is due at this entry. Those that the entry has set are last, and wait.
-pub(super) fn take_due(sql: &Sql, index: u64, time_ms: u64) -> Result<Option<Task>> {
-    let first = "SELECT entry, number FROM outrigger_work WHERE at_ms <= ? ORDER BY at_ms, entry, number LIMIT 1";
+/// `with_replays`: also one that only goes on with a workflow for which an earlier entry had no time.
+pub(super) fn take_due(
+    sql: &Sql,
+    index: u64,
+    time_ms: u64,
+    with_replays: bool,
+) -> Result<Option<Task>> {
+    let first = if with_replays || !sql.has_workflows() {
+        "SELECT entry, number FROM outrigger_work WHERE at_ms <= ? ORDER BY at_ms, entry, number LIMIT 1"
+    } else {
+        "SELECT entry, number FROM outrigger_work WHERE at_ms <= ? AND (workflow IS NULL OR step IS NOT NULL) \
+         ORDER BY at_ms, entry, number LIMIT 1"
+    };
     let first = sql.own(first)?.query_one([time_ms.cast_signed()], position_of).optional()?;
     first.filter(|at| at.0 < index).map_or(Ok(None), |at| take(sql, at, false))
 }
@@ -422,6 +476,9 @@ impl Tables {
                 id: newer(row, 8)?,
                 is_last_try,
                 is_withdrawn: newer::<bool>(row, 11)?.is_some(),
+                has_reader: newer::<String>(row, 7)?.or(newer(row, 9)?).is_some(),
+                level: self.sql.has_editions().then(|| self.level.max(EDITIONS_LEVEL)),
+                sizes: Sizes::of(&self.sql),
             })
         };
         self.committed(|sql| sql.own(select)?.query_one(key(at), read))

@@ -23,31 +23,31 @@ mod journal;
 mod proof;
 mod replay;
 
-use protocol::machine::tables::Refusal;
-use rusqlite::{OptionalExtension, Result, params};
+use rusqlite::{OptionalExtension, Result, Row, params};
 use serde_json::json;
 
 pub(super) use self::agent::Agent;
-pub(super) use self::journal::Workflow;
+pub(super) use self::journal::{Refused, Workflow};
 pub use self::proof::note_trial;
 pub(crate) use self::proof::{Proofs, Unproven};
-pub(super) use self::replay::Next;
+pub(super) use self::replay::{Next, Unfit};
 use super::Tables;
 use super::sql::Sql;
-use super::work::number_at;
+use super::work::{newer, number_at};
 
 pub(super) const NEEDS_LEVEL: &str =
     "workflows need level 12: upgrade all nodes, and release the level if you hold it";
 pub(super) const ASKS_NOTHING: &str =
     "the function of a workflow has no transaction; use flow.call";
-pub(super) const LONG_RESULT: &str = "its result has more than 64 KiB, which is too much for a journal. Keep the data in a table, and return its key";
 /// How long an ended workflow stays, unless its program says otherwise (7 days).
 const KEEP_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 /// Most ended workflows that one entry deletes.
 const DELETED_PER_ENTRY: u32 = 200;
+/// The place of this column in `outrigger_workflows`.
+const CANCELLED_TOO_LATE: usize = 17;
 
 /// How a step or a workflow has ended: with this JSON, or with a refusal.
-pub(super) type Outcome = std::result::Result<String, Refusal>;
+pub(super) type Outcome = std::result::Result<String, Refused>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
@@ -67,14 +67,8 @@ pub(super) fn begin(Tables { sql, cluster, proofs, .. }: &Tables) -> Result<()> 
     sql.change("INSERT INTO outrigger_facts VALUES (?, ?)", facts).map(drop)
 }
 
-/// The log cannot hold these statements, because those of a leader may change only rows.
 pub(super) fn add_tables(sql: &Sql) -> Result<()> {
-    // At a savepoint, a search writes what it has gathered, which a change of the schema would lose.
-    sql.db.execute_batch(&format!(
-        "SAVEPOINT level; {} RELEASE level",
-        include_str!("workflows.sql")
-    ))?;
-    sql.note_schema()
+    sql.extend_own_tables(include_str!("workflows.sql"))
 }
 
 pub(super) fn keep_ms(tables: &Tables, name: &str) -> u64 {
@@ -98,14 +92,33 @@ pub(super) fn describe(sql: &Sql, id: &str) -> Result<Option<String>> {
     if !sql.finds_workflows()? {
         return Ok(None);
     }
-    let select =
-        "SELECT name, state, coalesce(result, 'null'), error FROM outrigger_workflows WHERE id = ?";
-    let found = sql.own(select)?.query_one([id], |row| row.try_into()).optional()?;
-    // The result stays text, so that no number changes.
-    Ok(found.map(|(name, state, result, error): (String, String, String, Option<String>)| {
-        let others = json!({ "id": id, "name": name, "state": state, "error": error }).to_string();
-        format!(r#"{{"result":{result},{}"#, &others[1..])
-    }))
+    let read = |row: &Row<'_>| {
+        let text = |column| row.get::<_, Option<String>>(column);
+        let mut others = json!({ "id": id, "name": text("name")?, "state": text("state")?, "error": text("error")? });
+        if newer(row, CANCELLED_TOO_LATE)? == Some(true) {
+            others["cancelled_too_late"] = json!(true);
+        }
+        // The result stays text, so that no number changes.
+        let (result, others) = (text("result")?, others.to_string());
+        Ok(format!(r#"{{"result":{},{}"#, result.as_deref().unwrap_or("null"), &others[1..]))
+    };
+    sql.own("SELECT * FROM outrigger_workflows WHERE id = ?")?.query_one([id], read).optional()
+}
+
+/// Returns the name of a workflow that is running, and the bytes that a replay would read. It reads no long value.
+pub(super) fn weigh(sql: &Sql, id: &str) -> Result<Option<(String, usize)>> {
+    let select = if sql.has_editions() {
+        "SELECT name, octet_length(args) + (SELECT coalesce(sum(octet_length(s.args) + coalesce(octet_length(value), 0) \
+         + coalesce(octet_length(detail), 0) + coalesce(octet_length(refusal_data), 0)), 0) FROM outrigger_steps s WHERE workflow = w.id) \
+         FROM outrigger_workflows w WHERE id = ? AND state = 'running'"
+    } else {
+        "SELECT name, octet_length(args) + (SELECT coalesce(sum(octet_length(s.args) + coalesce(octet_length(value), 0) \
+         + coalesce(octet_length(detail), 0)), 0) FROM outrigger_steps s WHERE workflow = w.id) \
+         FROM outrigger_workflows w WHERE id = ? AND state = 'running'"
+    };
+    let read =
+        |row: &Row<'_>| Ok((row.get(0)?, number_at(row, 1)?.try_into().unwrap_or(usize::MAX)));
+    sql.own(select)?.query_one([id], read).optional()
 }
 
 pub(super) fn next_deletion(sql: &Sql) -> Result<Option<u64>> {

@@ -45,6 +45,9 @@ pub(super) struct Writes {
     /// Whether the node's tables [get their columns of level 12](super::workflows::add_tables), between the migrations and the statements.
     #[prost(bool, tag = 7)]
     pub(super) adds_workflows: bool,
+    /// Whether they then [get those of level 13](super::editions::add_columns).
+    #[prost(bool, tag = 8)]
+    pub(super) adds_editions: bool,
 }
 
 /// A program declares it, and the leader's run of it is a write.

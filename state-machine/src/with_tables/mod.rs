@@ -237,13 +237,19 @@ impl<L: Launcher> Machine for WithTables<L> {
     }
 
     fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
-        let shared = self.setup.shared_effects.as_ref();
+        let shared = self.setup.shared_effects.as_mut();
         self.tries.perform((&mut self.program, &self.tables, shared), effect, attempt)
     }
 
     fn notify(&mut self, notice: &Notice) -> Result<(), MachineError> {
-        if let Notice::Leader { here, .. } = notice {
+        if let Notice::Leader { here, leader, .. } = notice {
             self.tables.conversion.leads = *here;
+            // As long as nobody leads, this node may be elected again, and then its attempts count.
+            if let Some(shared) =
+                self.setup.shared_effects.as_ref().filter(|_| !here && leader.is_some())
+            {
+                shared.interrupt();
+            }
         }
         self.program.notify(notice)
     }

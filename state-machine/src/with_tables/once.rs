@@ -75,7 +75,17 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
     }
 
     fn withdrawn(&self) -> Vec<Position> {
-        self.tables.withdrawn_effects()
+        let withdrawn = self.tables.withdrawn_effects();
+        for at in &withdrawn {
+            self.tries.stop(*at);
+        }
+        withdrawn
+    }
+
+    fn interrupt_effects(&self) {
+        if let Some(shared) = &self.setup.shared_effects {
+            shared.interrupt().wait();
+        }
     }
 
     fn ended_attempts(&self) -> watch::Receiver<u64> {

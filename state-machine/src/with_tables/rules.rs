@@ -19,9 +19,10 @@ impl<L: Launcher> Rules for Instance<L> {
                 Err(ProgramError::Silent { .. }) => return Err(Broken::Hangs),
                 Err(error) => return Err(Broken::Other(error.to_string())),
             };
-            let remarks =
-                Remarks { traceback: answer.traceback(), is_timeless: answer.timeless == true };
-            let Answer { ask, value, refused, kind, error, is_too_long, warning, .. } = answer;
+            let (traceback, is_timeless) = (answer.traceback(), answer.timeless == true);
+            let Answer { ask, value, refused, kind, data, error, is_too_long, warning, .. } =
+                answer;
+            let remarks = Remarks { traceback, is_timeless, refusal_data: data };
             if is_too_long {
                 // It may have been a request, and then the program waits.
                 return Err(Broken::TooLong);
@@ -37,7 +38,7 @@ impl<L: Launcher> Rules for Instance<L> {
                     "the program lacks something on this machine: {error}"
                 )));
             }
-            match (Said { ask, value, refused, kind, error }).answer(deadline, reply) {
+            match (Said { ask, value, refused, kind, error, data: None }).answer(deadline, reply) {
                 Ok(replied) => members = replied,
                 Err(end) => {
                     drop(run.remarks.set(remarks));

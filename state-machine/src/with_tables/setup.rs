@@ -14,7 +14,7 @@ pub(crate) struct Setup<L: Launcher> {
     /// `None` in trials: the program answers its queries itself.
     pub(super) queries: Option<QueryWorkers<L>>,
     /// `None` where no effect worker is a process.
-    pub(super) shared_effects: Option<SharedEffects>,
+    pub(super) shared_effects: Option<SharedEffects<L>>,
     reverses_rows: bool,
     purpose: Purpose,
     /// Whether `raft` wants the tables alone, if the next start of the program fails.
@@ -40,7 +40,7 @@ impl<L: Launcher> Setup<L> {
         }
     }
 
-    pub(crate) fn with_shared_effects(self, shared: SharedEffects) -> Self {
+    pub(crate) fn with_shared_effects(self, shared: SharedEffects<L>) -> Self {
         Self { shared_effects: Some(shared), ..self }
     }
 

@@ -2,25 +2,32 @@
 //!
 //! `raft` counts attempts. Only one that reaches the function of the effect is a *try*: a version that
 //! lacks the function, or a process that does not start, says nothing about the receiver.
+//!
+//! An effect that has returned has happened, so it is never given up. If its result cannot be used, it waits for another version.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{self, Receiver, SyncSender};
-use std::sync::{Arc, Weak};
-use std::time::{Instant, UNIX_EPOCH};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use protocol::internal::functions::Kind;
+use protocol::machine::agenda::MAX_EFFECT_BYTES;
+use protocol::machine::versions::Version;
 use tokio::sync::watch;
 
+use crate::host::RESULT_TOO_LONG;
 use crate::machine::{Attempt, Effect, Position, failed_attempt};
-use crate::program::performer::{NO_TRY, no_performer};
+use crate::program::job::{Ended, Job, Limits, Reach, Stop};
+use crate::program::performer::no_performer;
 use crate::program::processes::spawn;
-use crate::program::shared_effects::{Job, SharedEffects};
-use crate::program::tracebacks::Tracebacks;
+use crate::program::shared_effects::SharedEffects;
 use crate::program::{Instance, Launcher};
 use crate::runs_once::WITHDRAWN;
-use crate::tables::{self, Database, Tables};
+use crate::tables::{self, Database, EffectTerms, Tables};
 
+/// Stands before the error of an attempt that has not reached the function of its effect.
+const NO_TRY: &str = "it cannot run, and uses up no try: ";
 /// Counts beyond twice the waiting effects, before those of ended effects are forgotten.
 const SPARE_COUNTS: u64 = 64;
 
@@ -31,52 +38,95 @@ pub(super) struct Tries {
     pub(super) ends: watch::Sender<u64>,
 }
 
+#[derive(Debug, Default)]
+struct Count {
+    /// The number of the newest attempt.
+    attempt: u32,
+    /// The end of an attempt raises it.
+    tries: Arc<AtomicU32>,
+    /// Of the attempt that runs.
+    stop: Weak<Stop>,
+    /// The version of the last call, and why its result cannot be used.
+    unusable: (Option<Version>, Arc<OnceLock<String>>),
+}
+
 /// What is left to do when an attempt ends.
 struct Ending {
     tries: Arc<AtomicU32>,
+    unusable: Arc<OnceLock<String>>,
     number: u32,
-    is_last: bool,
+    terms: EffectTerms,
+    stop: Option<Arc<Stop>>,
     end: SyncSender<Attempt>,
     ends: watch::Sender<u64>,
-    /// `None` if the program is not called.
-    call: Option<Call>,
-}
-
-/// An attempt, for the numbers of its function.
-struct Call {
+    /// For the numbers of its function.
     database: Weak<Database>,
     name: String,
-    id: String,
     began: Instant,
-    tracebacks: Tracebacks,
 }
 
-impl Call {
-    fn count(&self, attempt: &Attempt) {
-        let traceback = self.tracebacks.take(&self.id);
-        let ending = match attempt {
-            Attempt::Done(_) => tables::Ending::Done,
+impl Ending {
+    fn finish(mut self, Ended { attempt, reach, traceback }: Ended) {
+        let is_stopped = self.stop.take().is_some_and(|it| it.is_set());
+        if reach == Reach::Called {
+            self.tries.store(self.number, Ordering::Release);
+        }
+        let attempt = match (attempt, reach) {
+            (Attempt::Done(result), _) => self.judge(result),
+            (Attempt::Failed(why), Reach::Returned) => self.without_result(&why),
+            // That it has ended early is no failure of its function.
+            (Attempt::Failed(_) | Attempt::GivenUp(_), _) if is_stopped => {
+                return self.tell(Attempt::GivenUp(WITHDRAWN.to_owned()));
+            }
+            (Attempt::Failed(why), Reach::Interrupted) => {
+                return self.tell(Attempt::Failed(format!(
+                    "it was interrupted, and uses up no try: {why}"
+                )));
+            }
+            (Attempt::Failed(why), Reach::NotCalled) => Attempt::Failed(format!("{NO_TRY}{why}")),
+            (attempt, _) => attempt,
+        };
+        let ending = match &attempt {
+            Attempt::Done(_) | Attempt::Gone => tables::Ending::Done,
             Attempt::GivenUp(_) => tables::Ending::Refused,
             Attempt::Failed(error) => tables::Ending::Failed(error, traceback.as_deref()),
-            Attempt::Gone => return,
         };
         if let Some(database) = self.database.upgrade() {
             database.numbers.note(Kind::Effect, &self.name, Some(self.began.elapsed()), ending);
         }
+        self.tell(attempt);
     }
-}
 
-impl Ending {
-    fn finish(self, attempt: Attempt) {
-        if let Some(call) = &self.call {
-            call.count(&attempt);
+    fn judge(&self, result: String) -> Attempt {
+        if self.terms.level.is_none() && result.len() >= MAX_EFFECT_BYTES {
+            return Attempt::GivenUp(RESULT_TOO_LONG.to_owned());
         }
+        self.terms
+            .long_result(&result)
+            .map_or(Attempt::Done(result), |why| self.without_result(&why))
+    }
+
+    fn without_result(&self, why: &str) -> Attempt {
+        if self.terms.level.is_none() {
+            return Attempt::GivenUp(why.to_owned());
+        }
+        if !self.terms.has_reader {
+            return Attempt::Done("null".to_owned());
+        }
+        let error = || {
+            format!(
+                "it has happened, and waits for a corrected version of the program, because {why}"
+            )
+        };
+        Attempt::Failed(self.unusable.get_or_init(error).clone())
+    }
+
+    fn tell(self, attempt: Attempt) {
+        let is_over = self.terms.is_last_try
+            && self.tries.load(Ordering::Acquire) >= self.number
+            && self.unusable.get().is_none();
         drop(self.end.send(match attempt {
-            Attempt::Failed(error)
-                if self.is_last && self.tries.load(Ordering::Acquire) >= self.number =>
-            {
-                Attempt::GivenUp(error)
-            }
+            Attempt::Failed(error) if is_over => Attempt::GivenUp(error),
             other @ (Attempt::Done(_)
             | Attempt::GivenUp(_)
             | Attempt::Failed(_)
@@ -84,80 +134,89 @@ impl Ending {
         }));
         self.ends.send_modify(|count| *count += 1);
     }
-
-    fn finish_shared(self, mut attempt: Attempt, has_tried: bool) {
-        if has_tried {
-            self.tries.store(self.number, Ordering::Release);
-        } else if let Attempt::Failed(reason) = &mut attempt {
-            reason.insert_str(0, NO_TRY);
-        }
-        self.finish(attempt);
-    }
-}
-
-#[derive(Debug, Default)]
-struct Count {
-    /// The number of the newest attempt.
-    attempt: u32,
-    /// The effect worker raises it.
-    tries: Arc<AtomicU32>,
 }
 
 impl Tries {
     pub(super) fn perform<L: Launcher>(
         &mut self,
-        (program, tables, shared): (&mut Instance<L>, &Tables, Option<&SharedEffects>),
+        (program, tables, shared): (&mut Instance<L>, &Tables, Option<&mut SharedEffects<L>>),
         mut effect: Effect,
         attempt: u32,
     ) -> Receiver<Attempt> {
         if self.counts.len() as u64 > 2 * tables.agenda().effects + SPARE_COUNTS {
             self.counts.retain(|at, _| tables.has_effect(*at));
         }
-        let at = Position::of(&effect.id).unwrap_or_default();
+        let (at, version) = (Position::of(&effect.id).unwrap_or_default(), program.version());
         let tries = self.counter(at, attempt);
         let number = tries.load(Ordering::Acquire).saturating_add(1);
         let now_ms = UNIX_EPOCH.elapsed().map_or(0, |it| it.as_millis().try_into().unwrap_or(0));
-        let terms = match tables.terms_of_effect(at, number, now_ms) {
+        let mut terms = match tables.terms_of_effect(at, number, now_ms) {
             Ok(terms) => terms,
             Err(error) => return failed_attempt(error.to_string()),
         };
-        let ((end, ended), is_last) = (mpsc::sync_channel(1), terms.is_last_try);
-        effect.id = terms.id.unwrap_or(effect.id);
-        let call = shared.filter(|_| !terms.is_withdrawn).map(|shared| Call {
-            database: Arc::downgrade(tables.database()),
-            name: effect.name.clone(),
-            id: effect.id.clone(),
-            began: Instant::now(),
-            tracebacks: shared.tracebacks.clone(),
-        });
+        effect.id = terms.id.take().unwrap_or(effect.id);
+        let (count, stop) = (
+            self.counts.entry(at).or_default(),
+            shared.as_ref().map(|it| Arc::new(it.stop_of(at))),
+        );
+        count.stop = stop.as_ref().map(Arc::downgrade).unwrap_or_default();
+        if count.unusable.0 != version {
+            count.unusable = (version, Arc::default());
+        }
+        let ((end, ended), level) = (mpsc::sync_channel(1), terms.level);
         let ending = Ending {
             tries: Arc::clone(&tries),
+            unusable: Arc::clone(&count.unusable.1),
             number,
-            is_last,
+            terms,
+            stop: stop.clone(),
             end,
             ends: self.ends.clone(),
-            call,
+            database: Arc::downgrade(tables.database()),
+            name: effect.name.clone(),
+            began: Instant::now(),
         };
-        if terms.is_withdrawn {
-            ending.finish(Attempt::GivenUp(WITHDRAWN.to_owned()));
-            return ended;
+        if ending.terms.is_withdrawn {
+            ending.tell(Attempt::GivenUp(WITHDRAWN.to_owned()));
+        } else if let Some(error) = ending.unusable.get().cloned() {
+            ending.tell(Attempt::Failed(error));
+        } else if let Some(shared) = shared {
+            let Ok(owner) = program.owner() else { return no_performer() };
+            let limits =
+                program.declaration().and_then(|it| it.effects.get(&effect.name)).map(|it| {
+                    Limits {
+                        timeout: it.timeout(),
+                        interval: Duration::from_micros(it.pace().interval_us),
+                    }
+                });
+            let finish = Box::new(|ended| ending.finish(ended));
+            let job = Job { effect, attempt: number, owner, version, level, stop, finish };
+            match limits {
+                Some(limits) => shared.begin(job, limits),
+                None => program.begin_job(job),
+            }
+        } else {
+            // A simulation has its own performer, and a thread would make its runs differ.
+            let Some(running) = program.begin_try(effect, number, &tries) else {
+                return no_performer();
+            };
+            if !ending.terms.is_last_try {
+                return running;
+            }
+            if let Err(error) =
+                spawn("try", move || _ = running.recv().map(|attempt| ending.tell(attempt)))
+            {
+                return failed_attempt(error.to_string());
+            }
         }
-        let sharing = program.declaration().and_then(|it| it.effects.get(&effect.name));
-        if let (Some(shared), Some(sharing), Ok(owner)) = (shared, sharing, program.owner()) {
-            let (timeout, version) = (sharing.timeout(), program.version());
-            let finish = Box::new(|attempt, has_tried| ending.finish_shared(attempt, has_tried));
-            shared.begin(Job { effect, attempt: number, timeout, owner, version, finish });
-            return ended;
+        ended
+    }
+
+    /// Tells the attempt at this effect, if one runs, that nobody wants it any more.
+    pub(super) fn stop(&self, at: Position) {
+        if let Some(stop) = self.counts.get(&at).and_then(|it| it.stop.upgrade()) {
+            stop.set();
         }
-        let Some(running) = program.begin_try(effect, number, &tries) else {
-            return no_performer();
-        };
-        // A simulation has no shared process, and a thread would make its runs differ.
-        if !is_last && shared.is_none() {
-            return running;
-        }
-        spawn("try", move || _ = running.recv().map(|attempt| ending.finish(attempt)))
-            .map_or_else(|error| failed_attempt(error.to_string()), |()| ended)
     }
 
     /// Each leader begins to count again.

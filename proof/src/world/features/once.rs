@@ -135,7 +135,7 @@ impl World {
                     last.writes = "no writes".into();
                 }
             }
-            Order::Level(_) | Order::Purge(_) => {}
+            Order::Level(_) | Order::Purge(_) | Order::InterruptEffects(_) => {}
             Order::GoBack(_) | Order::KeepTables(_) => {
                 panic!("no migration fails, and each program starts")
             }

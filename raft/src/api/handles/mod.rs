@@ -18,6 +18,9 @@ pub(crate) use store_error::StoreError;
 pub(crate) use watchers::Turn;
 pub use watchers::Watchers;
 
+/// Time to kill the processes of effects. If the tables are busy for longer, they do that when they learn of the next leader.
+const INTERRUPT_LIMIT: Duration = Duration::from_millis(500);
+
 /// [`Shared`], with all that this released type has no field for. New state of the handlers belongs here.
 #[derive(Debug)]
 pub(crate) struct Handles {
@@ -50,7 +53,7 @@ impl Handles {
     }
 
     /// Call it before a planned change of the leader, because the next one would repeat the effects that
-    /// run. Waits for them at most for `limit`.
+    /// run. Waits for them at most for `limit`, and then ends those that must not run beside their repetition.
     pub(crate) async fn finish_effects(&self, limit: Duration) -> HeldEffects {
         let (order, mut finished) = watch::channel(false);
         let wait = async {
@@ -62,6 +65,8 @@ impl Handles {
                 waited_ms = limit.as_millis(),
                 "effects still run; the next leader repeats them"
             );
+            let machine = self.shared.machine.borrow().clone();
+            machine.interrupt_effects(INTERRUPT_LIMIT).await;
         }
         HeldEffects { _are_finished: finished }
     }

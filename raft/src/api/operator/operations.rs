@@ -181,8 +181,7 @@ impl OperatorServer {
     async fn transfer(&self, due: Instant, node: u64, forward: bool) -> OperateResult {
         let target = Some(NodeId(node)).filter(|target| target.0 != 0);
         let is_change = target != Some(self.shared.node.id);
-        let _holds_effects =
-            self.finish_effects(if is_change { due } else { Instant::now() }).await;
+        let _holds_effects = if is_change { Some(self.finish_effects(due).await) } else { None };
         let timeout_ticks = self.transfer_ticks(due);
         let event = |reply| EntriesEvent::TransferLeadership { target, timeout_ticks, reply };
         let moved = self.ask(event).await?;

@@ -139,6 +139,17 @@ fn name_with_a_pace_has_its_own_places_and_the_others_keep_theirs() {
 }
 
 #[test]
+fn new_leader_keeps_the_distance_to_the_last_call_of_the_former_one() {
+    for (last_entry, first_ms) in [(1, 67_000), (0, 8_000)] {
+        let mut effects = paced(&[], 1, 60_000_000);
+        effects.take_over(7_000, Index(last_entry));
+        let summary = with(&["charge"]).waiting[&Position(1, 0)].summary.clone();
+        effects.add(Position(1, 0), summary, 7_000);
+        assert_eq!([first_ms - 1, first_ms].map(|ms| effects.due(ms).len()), [0, 1]);
+    }
+}
+
+#[test]
 fn rate_holds_in_each_second_also_after_a_pause() {
     let mut effects = paced(&["charge"; 1000], 1000, 10_000);
     for second in [5, 6, 60] {

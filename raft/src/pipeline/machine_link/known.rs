@@ -8,6 +8,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use protocol::client::SubmitError;
 use protocol::compat::{Capabilities, MachineRequest, Worded};
+use protocol::internal::EDITIONS_LEVEL;
 use protocol::internal::orders::{Answer, Order, Piece};
 use protocol::machine::agenda::Agenda;
 use protocol::machine::calls::Call;
@@ -124,6 +125,19 @@ impl KnownMachine {
         match client.query(deadline(limit), MachineRequest::Call(call).into_query()).await {
             Ok(Ok(CommandResult::Done(answer))) => Some(answer),
             Ok(_) | Err(_) => None,
+        }
+    }
+
+    /// Lets its tables end the attempts at effects that have limits. Waits at most for `limit`.
+    pub(crate) async fn interrupt_effects(&self, limit: Duration) {
+        let takes_it = self.can.has_tables && self.can.level >= Some(EDITIONS_LEVEL);
+        if let Some((client, boot)) = self.connection.as_ref().filter(|_| takes_it) {
+            let piece = Piece::of(&Order::InterruptEffects(true).into_bytes(), 0, *boot);
+            drop(
+                client
+                    .query(deadline(limit), MachineRequest::Call(Call::Order(piece)).into_query())
+                    .await,
+            );
         }
     }
 

@@ -409,11 +409,17 @@ fn event_is_never_blamed_like_a_command() {
 fn outcome_of_an_effect_fits_into_a_line_of_the_program() {
     let Fixture { program, .. } = started(json!({"max_line_bytes": 2048}));
     let effect = serde_json::from_str(r#"{"id":"1-0","name":"n","time_ms":0,"data":0}"#).unwrap();
-    let Attempt::GivenUp(reason) = program
-        .instance
-        .attempt(&effect, 1, &crate::program::tracebacks::Tracebacks::default())
-        .unwrap()
-    else {
+    let (owner, finish) = (program.instance.owner().unwrap(), Box::new(drop));
+    let job = crate::program::job::Job {
+        effect,
+        attempt: 1,
+        owner,
+        version: None,
+        level: None,
+        stop: None,
+        finish,
+    };
+    let Attempt::GivenUp(reason) = program.instance.attempt(&job).unwrap().attempt else {
         panic!("cut")
     };
     assert_eq!(reason, crate::host::RESULT_TOO_LONG);

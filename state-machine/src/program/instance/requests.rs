@@ -11,10 +11,10 @@ use serde_json::value::RawValue;
 
 use super::Instance;
 use crate::machine::{Attempt, Bytes, Effect, MachineError, Notice, ValidationResult};
+use crate::program::job::{Ended, Job, Reach};
 use crate::program::limits::{EFFECT_FACTOR, ENVELOPE_BYTES, MAX_ESCAPE_BYTES, too_long};
 use crate::program::performer::no_performer;
-use crate::program::running::without_error;
-use crate::program::tracebacks::Tracebacks;
+use crate::program::running::{attempt_of, without_error};
 use crate::program::{Launcher, ProgramError, Request};
 
 #[derive(Serialize)]
@@ -122,17 +122,21 @@ impl<L: Launcher> Instance<L> {
         Some(worker.begin_try(effect, number, tries, running.owner, running.version))
     }
 
+    /// The same with Outrigger's own effect workers.
+    pub(crate) fn begin_job(&mut self, job: Job) {
+        if let Some(worker) = &mut self.effect_worker {
+            worker.begin_job(job);
+        }
+    }
+
     /// Makes this process perform an effect. After an error, it must not be used again.
-    pub(crate) fn attempt(
-        &self,
-        effect: &Effect,
-        attempt: u32,
-        tracebacks: &Tracebacks,
-    ) -> Result<Attempt, MachineError> {
+    pub(crate) fn attempt(&self, job: &Job) -> Result<Ended, MachineError> {
         let running = self.running()?;
-        let (mut attempt, traceback) =
-            running.perform(effect, attempt, EFFECT_FACTOR * self.answer_limit)?;
-        tracebacks.keep(&effect.id, traceback);
+        let answer = running.perform(job, EFFECT_FACTOR * self.answer_limit)?;
+        if running.tables.is_some() {
+            return Ok(Ended::of(answer));
+        }
+        let mut attempt = attempt_of(answer)?;
         // All copies must be able to read the outcome. The second envelope is for the id.
         let most_bytes = (running.max_line_bytes - 2 * ENVELOPE_BYTES) / MAX_ESCAPE_BYTES;
         if matches!(&attempt, Attempt::Done(result) if result.len() > most_bytes) {
@@ -141,6 +145,6 @@ impl<L: Launcher> Instance<L> {
         if let Attempt::GivenUp(text) = &mut attempt {
             text.truncate(text.floor_char_boundary(most_bytes));
         }
-        Ok(attempt)
+        Ok(Ended { attempt, reach: Reach::Called, traceback: None })
     }
 }

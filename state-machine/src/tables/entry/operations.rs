@@ -74,7 +74,7 @@ impl<M: Manner> Step<'_, M> {
         let after: serde_json::Value =
             after.and_then(|it| serde_json::from_str(&it).ok()).unwrap_or_default();
         Ok(CommandResult::Done(
-            json!({ "state": after["state"], "error": after["error"], "is_unread": is_unread })
+            json!({ "state": after["state"], "error": after["error"], "is_unread": is_unread, "cancelled_too_late": after["cancelled_too_late"] == true })
                 .to_string()
                 .into(),
         ))

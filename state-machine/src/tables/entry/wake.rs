@@ -2,18 +2,47 @@
 //!
 //! The command of a step is a run of its own, between two replays. So it has a savepoint, a time limit and a second try
 //! like any timer, and a step that fails leaves the earlier steps as they are.
+//!
+//! A replay costs time by the bytes of its journal, and commands wait meanwhile. So a long journal is left to an entry that only
+//! wakes the tables. `raft` writes one of these at a time, so a command waits for one such replay, however many are due.
 
 use protocol::internal::functions;
+use protocol::machine::tables::Refusal;
 use serde_json::value::RawValue;
 
 use super::{Manner, Plans, Step};
 use crate::tables::numbers::Ending;
 use crate::tables::run::{End, Kind, Run};
-use crate::tables::work::{self, Task};
-use crate::tables::workflows::{self, Next, Outcome, Workflow};
+use crate::tables::work::{self, Sizes, Task};
+use crate::tables::workflows::{self, Next, Outcome, Refused, Unfit, Workflow};
 
 /// Most replays for one command, event or timer. The others wait for a later entry, so that commands get their turn.
 const REPLAYS: usize = 32;
+/// Most bytes of journals that one entry reads (1 MiB). An entry that only wakes the tables may pass this with its last journal.
+const REPLAYED_BYTES: usize = 1 << 20;
+/// The results of its last wait can take a journal past its limit. It may then still end, or begin again, unless it has more than this (72 MiB).
+const MAX_READ_BYTES: usize = 72 << 20;
+
+/// What an entry may still spend on replays.
+#[derive(Default)]
+pub(super) struct Budget {
+    /// Whether it only wakes the tables.
+    pub(super) is_for_replays: bool,
+    spent_bytes: usize,
+}
+
+impl Budget {
+    /// Whether it has room for a journal of any size.
+    pub(super) fn takes_any(&self) -> bool {
+        self.is_for_replays && self.spent_bytes < REPLAYED_BYTES
+    }
+
+    fn spend(&mut self, bytes: usize) -> bool {
+        let has_room = self.takes_any() || self.spent_bytes + bytes <= REPLAYED_BYTES;
+        self.spent_bytes += if has_room { bytes } else { 0 };
+        has_room
+    }
+}
 
 /// Why a workflow does not go on.
 enum Halt {
@@ -87,12 +116,21 @@ impl<M: Manner> Step<'_, M> {
     fn wake(&mut self, id: &str, task: Option<Task>, replays: &mut usize) -> Result<bool, M::Stop> {
         let mut name = None;
         let halt = loop {
+            let Some((its_name, bytes)) = workflows::weigh(&self.tables.sql, id)? else {
+                break Halt::Waits;
+            };
+            if name.replace(its_name).is_none() {
+                self.agent().note_move(id)?;
+            }
+            if bytes > MAX_READ_BYTES {
+                break Halt::Fails(Unfit::TooLong(Sizes::of(&self.tables.sql).journal).to_string());
+            }
+            if !self.budget.spend(bytes) {
+                break Halt::Later;
+            }
             let Some(workflow) = Workflow::running(&self.tables.sql, id)? else {
                 break Halt::Waits;
             };
-            if name.replace(workflow.name.clone()).is_none() {
-                self.agent().note_move(id)?;
-            }
             let known = self.woken.len();
             let halt = self.advance(&workflow, replays)?;
             // This loop looks at its own workflow again.
@@ -153,17 +191,26 @@ impl<M: Manner> Step<'_, M> {
                 if outcome.is_err() {
                     self.count_end(&workflow.name, Ending::Refused);
                 }
-                self.agent().finish(id, outcome, keep_ms)?;
+                self.agent().finish(workflow, outcome, keep_ms)?;
             }
             Next::Again(args) => self.agent().begin_again(workflow, &args)?,
-            Next::Wait(wait) => match wait.only_call().filter(|_| !workflow.must_cancel(&wait)) {
-                // A command that fails is not in the journal, so that the next version may call another one.
-                Some(call) => match self.call(workflow, number, &call.name, call.args())? {
-                    Ok(outcome) => self.agent().add_call(workflow, call, &outcome)?,
+            // A command that fails is not in the journal, so that the next version may call another one.
+            Next::Wait(wait)
+                if let Some(call) = wait.only_call().filter(|_| !workflow.must_cancel(&wait)) =>
+            {
+                match self.call(workflow, number, &call.name, call.args())? {
+                    Ok(outcome) => self.agent().add_call(workflow, (&wait, call), &outcome)?,
                     Err(halt) => return Ok(Some(halt)),
-                },
-                None => self.agent().begin_wait(workflow, &wait)?,
-            },
+                }
+            }
+            Next::Wait(wait) => {
+                let known = self.woken.len();
+                self.agent().begin_wait(workflow, &wait)?;
+                // That saves reading the journal again.
+                if !wait.has_call() && !self.woken[known..].contains(id) {
+                    return Ok(Some(Halt::Waits));
+                }
+            }
         }
         Ok(None)
     }
@@ -186,12 +233,15 @@ impl<M: Manner> Step<'_, M> {
             (format!("{}, step {number}", workflow.id), workflow.cause_of(number, &[], name, args));
         let run =
             Run { work: Some(&work), cause: Some(&cause), ..self.new_run(Kind::Step, name, args) };
+        let fails = |error| Halt::Fails(format!("step {number}, the call of {name}: {error}"));
         Ok(match self.run(&run)? {
             End::Value(value) => Ok(Ok(String::from_utf8_lossy(&value).into_owned())),
-            End::Refused(refusal) => Ok(Err(refusal)),
-            End::Raised(error) | End::Failed(error) => {
-                Err(Halt::Fails(format!("step {number}, the call of {name}: {error}")))
+            End::Refused(Refusal { error: kind, detail, .. }) => {
+                let data = run.remarks.into_inner().and_then(|it| it.refusal_data);
+                let refused = Refused { kind, detail, data }.checked(Sizes::of(&self.tables.sql));
+                refused.map(Err).map_err(|unfit| fails(unfit.to_string()))
             }
+            End::Raised(error) | End::Failed(error) => Err(fails(error)),
         })
     }
 }

@@ -22,7 +22,7 @@ struct Timeless;
 
 impl Rules for Timeless {
     fn run(&self, run: &Run<'_>, deadline: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
-        run.remarks.set(Remarks { traceback: None, is_timeless: true }).unwrap();
+        run.remarks.set(Remarks { is_timeless: true, ..Remarks::default() }).unwrap();
         Script.run(run, deadline, reply)
     }
 }

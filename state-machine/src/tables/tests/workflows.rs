@@ -1,7 +1,7 @@
 //! Workflows and the ids of effects, on a leader and a copy. The packages test the rules of steps, through `simulate-tables`.
 
-use protocol::internal::WORKFLOWS_LEVEL;
 use protocol::internal::orders::{Cause, Ran};
+use protocol::internal::{EDITIONS_LEVEL, WORKFLOWS_LEVEL};
 use protocol::machine::versions::Version;
 
 use super::running_once::{commit_on_all, copy, results, run};
@@ -281,15 +281,55 @@ fn workflows_wait_for_a_later_entry_after_one_has_failed() {
 #[test]
 fn step_whose_result_is_too_long_for_the_journal_is_undone() {
     let mut node = Node::new();
-    let asks = ["INSERT INTO t (v) VALUES (1)", "SELECT hex(zeroblob(40000))"];
+    let asks = ["INSERT INTO t (v) VALUES (1)", "SELECT hex(zeroblob(140000))"];
     node.run(json!([start(
         "a",
         &[json!({"kind": "call", "name": "run", "args": {"asks": asks}})]
     )]));
     assert!(
-        node.failed()[0].contains("step 1, the call of run: its result has more than 64 KiB"),
+        node.failed()[0].contains("step 1, the call of run: its result has more than 256 KiB"),
         "{:?}",
         node.failed()
     );
     assert_eq!(node.values(), "[]");
+}
+
+#[test]
+fn workflow_that_began_at_level_12_goes_on_with_the_larger_steps_of_level_13() {
+    let (mut leader, mut copy) = (leader(), copy());
+    let large =
+        json!({"timer": "run", "args": {"text": "a".repeat(100_000)}, "after_ms": 1_000_000});
+    let waits = [insert(1), json!({"kind": "receive", "name": "Go"}), insert(2)];
+    let ran = run(&mut leader, &[json!([start("a", &waits)]), json!([large])]);
+    commit_on_all([&mut leader, &mut copy], &ran);
+    assert!(results(&ran)[1].contains("at most 64 KiB"));
+
+    leader.tables.note_level(EDITIONS_LEVEL);
+    // The first entry of the level is undone once, and then begins twice.
+    run(&mut leader, &[json!([])]);
+    let twice = json!(["INSERT OR ROLLBACK INTO t (v) VALUES (1)"]);
+    let ran = run(&mut leader, &[twice, json!([large]), json!([{"send": "Go", "to": "a"}])]);
+    commit_on_all([&mut leader, &mut copy], &ran);
+    assert!(!results(&ran)[1].contains("KiB"));
+    assert_eq!((copy.values(), states(&copy)), ("[[1],[2]]".to_owned(), vec!["done".to_owned()]));
+}
+
+#[test]
+fn long_journals_are_replayed_one_at_a_time_and_never_in_the_entry_of_a_command() {
+    let mut node = Node::new();
+    let message = json!({"kind": "receive", "name": "Go"});
+    let send = |id| json!({"send": "Go", "to": id, "args": "a".repeat(250_000)});
+    for id in ["a", "b"] {
+        node.run(json!([start(id, &vec![message.clone(); 5])]));
+        for _ in 0..4 {
+            node.run(json!([send(id)]));
+        }
+    }
+    node.run(json!([send("a"), send("b")]));
+    node.run(json!([]));
+    assert_eq!(states(&node), ["running", "running"]);
+    node.event(&Event::default()).unwrap();
+    assert_eq!(states(&node), ["done", "running"]);
+    node.event(&Event::default()).unwrap();
+    assert_eq!(states(&node), ["done", "done"]);
 }

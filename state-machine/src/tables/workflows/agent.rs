@@ -2,20 +2,21 @@
 //!
 //! A step ends at once, also in a workflow that is halted. So only the order of the log decides between a message and a timeout.
 
+use std::collections::BTreeMap;
+
 use protocol::machine::failure::one_line;
-use protocol::machine::tables::Refusal;
-use rusqlite::{OptionalExtension, Result, Row, params};
+use rusqlite::{OptionalExtension, Result, Row, ToSql, params};
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use super::journal::{CANCELLED, Kind, LOST, Workflow};
+use super::journal::{CANCELLED, Kind, LOST, Refused, Workflow};
 use super::replay::{Changes, NewStep, NewWait};
 use super::{Outcome, State, state};
 use crate::machine::{Event, Position};
 use crate::tables::causes;
 use crate::tables::run::{MAX_TIME_MS, check_name};
 use crate::tables::sql::{Failure, INVALID_VALUE, Sql};
-use crate::tables::work::{self, MAX_ARGS_BYTES, NewEffect, key};
+use crate::tables::work::{self, NewEffect, Sizes, key};
 
 const MAX_ID_BYTES: usize = 200;
 /// Most messages that a workflow has not received yet.
@@ -39,15 +40,15 @@ fn rejected(kind: &'static str, detail: String) -> Failure {
     Failure::Rejected { kind, code: 0, detail }
 }
 
-fn cancelled() -> Refusal {
-    Refusal::new(CANCELLATION, "it was cancelled")
+fn cancelled() -> Refused {
+    Refused::new(CANCELLATION, "it was cancelled")
 }
 
 /// Returns the columns `value`, `refusal` and `detail`.
 fn columns(outcome: &Outcome) -> [Option<&str>; 3] {
     match outcome {
         Ok(value) => [Some(value), None, None],
-        Err(refusal) => [None, Some(&refusal.error), Some(&refusal.detail)],
+        Err(refusal) => [None, Some(&refusal.kind), Some(&refusal.detail)],
     }
 }
 
@@ -95,10 +96,11 @@ impl Agent<'_> {
 
     pub(crate) fn send(&mut self, id: &str, name: &str, message: &RawValue) -> Result<(), Failure> {
         check_name(name)?;
-        if message.get().len() > MAX_ARGS_BYTES {
+        let most = Sizes::of(self.sql).value;
+        if message.get().len() > most {
             return Err(rejected(
                 INVALID_VALUE,
-                format!("the message {name} has more than 64 KiB"),
+                format!("the message {name} has more than {} KiB", most >> 10),
             ));
         }
         let detail = match state(self.sql, id).map_err(Failure::Machine)? {
@@ -136,7 +138,20 @@ impl Agent<'_> {
         let update =
             "UPDATE outrigger_workflows SET state = 'parked' WHERE id = ? AND ended_ms IS NULL";
         self.sql.change(update, params![id])?;
+        self.leave_parent(id)?;
         self.forget_wakes(id)
+    }
+
+    /// A halted child cannot end. So a parent that no longer wants it goes on without it.
+    fn leave_parent(&mut self, id: &str) -> Result<()> {
+        let select = "SELECT parent, parent_step FROM outrigger_workflows w JOIN outrigger_steps ON workflow = parent AND number = parent_step \
+                      WHERE id = ? AND state IN ('failed', 'parked') AND withdrawn IS NOT NULL";
+        let found: Option<(String, u32)> =
+            self.sql.own(select)?.query_one([id], |row| row.try_into()).optional()?;
+        let Some((parent, step)) = found.filter(|_| self.sql.has_editions()) else { return Ok(()) };
+        self.sql
+            .change("UPDATE outrigger_workflows SET parent = NULL WHERE id = ?", params![id])?;
+        self.end_step(&parent, step, Err(cancelled()))
     }
 
     /// Lets a halted workflow be woken again.
@@ -167,7 +182,7 @@ impl Agent<'_> {
         self.end(
             id,
             "dropped",
-            Err(Refusal::new(CANCELLATION, "an operator has dropped it")),
+            Err(Refused::new(CANCELLATION, "an operator has dropped it")),
             keep_ms,
         )
     }
@@ -197,15 +212,15 @@ impl Agent<'_> {
         let name: Option<String> =
             self.sql.own(select)?.query_one(params![id, number], |row| row.get(0)).optional()?;
         let timed_out =
-            |name| Err(Refusal::new("TimedOut", format!("no message {name} has come in time")));
+            |name| Err(Refused::new("TimedOut", format!("no message {name} has come in time")));
         self.end_step(id, number, name.map_or(Ok("null".to_owned()), timed_out))
     }
 
     pub(crate) fn end_effect(&mut self, id: &str, number: u32, event: &Event) -> Result<()> {
         let outcome = match (&event.error, event.result.as_deref().unwrap_or_default()) {
-            (Some(error), _) => Err(Refusal::new("GivenUp", error)),
+            (Some(error), _) => Err(Refused::new("GivenUp", error)),
             // Only the trial of an upgrade sends that. It cannot know a value of the type.
-            (None, "") => Err(Refusal::new("GivenUp", "the effect has no result")),
+            (None, "") => Err(Refused::new("GivenUp", "the effect has no result")),
             (None, result) => Ok(serde_json::from_str::<&RawValue>(result).map_or_else(
                 |_text| json!(result).to_string(),
                 |it| it.get().replace(['\n', '\r'], ""),
@@ -227,6 +242,7 @@ impl Agent<'_> {
         let [value, refusal, detail] = columns(&outcome);
         let update = "UPDATE outrigger_steps SET ended_ms = ?, value = ?, refusal = ?, detail = ? WHERE workflow = ? AND number = ?";
         self.sql.change(update, params![self.now(), value, refusal, detail, id, number])?;
+        self.note_refusal_data(id, number, &outcome)?;
         if kind.is_pause() {
             self.sql.change(
                 "DELETE FROM outrigger_work WHERE workflow = ? AND step = ?",
@@ -241,6 +257,18 @@ impl Agent<'_> {
             self.woken.push(id.to_owned());
         }
         Ok(())
+    }
+
+    fn note_refusal_data(&self, id: &str, number: u32, outcome: &Outcome) -> Result<()> {
+        let data = outcome.as_ref().err().and_then(Refused::data);
+        let update =
+            "UPDATE outrigger_steps SET refusal_data = ? WHERE workflow = ? AND number = ?";
+        data.map_or(Ok(()), |data| self.change_newer(update, params![data, id, number]))
+    }
+
+    /// Writes a column that the tables have only from level 13 on.
+    fn change_newer(&self, update: &'static str, values: &[&dyn ToSql]) -> Result<()> {
+        self.sql.has_editions().then(|| self.sql.change(update, values)).transpose().map(drop)
     }
 
     pub(crate) fn withdraw_for_cancellation(&mut self, id: &str) -> Result<()> {
@@ -259,7 +287,7 @@ impl Agent<'_> {
                     let update = "UPDATE outrigger_effects SET is_withdrawn = 1 WHERE entry = ? AND number = ?";
                     self.sql.change(update, params![entry, place])?;
                 }
-                (_, Some(child)) => _ = self.cancel(&child)?,
+                (_, Some(child)) => self.cancel(&child).and_then(|_| self.leave_parent(&child))?,
                 (_, None) => self.end_step(id, number, Err(cancelled()))?,
             }
         }
@@ -288,8 +316,13 @@ impl Agent<'_> {
         cause: &str,
         parent: Option<(&str, u32)>,
     ) -> Result<bool> {
-        let insert = "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args) \
-                      VALUES (?, ?, 'running', ?, ?, ?, ?, ?, ?)";
+        let insert = if self.sql.has_editions() {
+            "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args, edition) \
+             SELECT ?, ?, 'running', ?, ?, ?, ?, ?, ?, edition FROM outrigger_facts"
+        } else {
+            "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args) \
+             VALUES (?, ?, 'running', ?, ?, ?, ?, ?, ?)"
+        };
         let (parent, step) = parent.unzip();
         let values = params![
             id,
@@ -313,8 +346,15 @@ impl Agent<'_> {
     }
 
     pub(crate) fn note_changes(&mut self, workflow: &Workflow, changes: &Changes) -> Result<()> {
-        let new =
-            changes.iter().filter(|(name, is_new)| **is_new && !workflow.changes.contains(name));
+        if changes.at.keys().any(|name| !workflow.changed_at.contains_key(name)) {
+            let all: BTreeMap<_, _> = changes.at.iter().chain(&workflow.changed_at).collect();
+            let update = "UPDATE outrigger_workflows SET changed_at = ? WHERE id = ?";
+            self.change_newer(update, params![json!(all).to_string(), workflow.id])?;
+        }
+        let new = changes
+            .are_new
+            .iter()
+            .filter(|(name, is_new)| **is_new && !workflow.changes.contains(name));
         let all: Vec<_> = workflow.changes.iter().chain(new.map(|(name, _)| name)).collect();
         if all.len() > workflow.changes.len() {
             self.sql.change(
@@ -325,26 +365,40 @@ impl Agent<'_> {
         Ok(())
     }
 
-    /// Adds a command that has just run.
+    /// Adds a wait whose only step is a command that has just run.
     pub(crate) fn add_call(
         &mut self,
         workflow: &Workflow,
-        call: &NewStep,
+        (wait, call): (&NewWait, &NewStep),
         outcome: &Outcome,
     ) -> Result<()> {
-        let [value, refusal, detail] = columns(outcome);
-        let insert = "INSERT INTO outrigger_steps VALUES (?1, ?2, ?2, 0, 'call', ?3, ?4, ?4, NULL, NULL, ?5, ?6, ?7, ?8)";
+        let ([value, refusal, detail], number) = (columns(outcome), workflow.next_number());
+        let insert = if self.sql.has_editions() {
+            "INSERT INTO outrigger_steps VALUES (?1, ?2, ?2, 0, 'call', ?3, ?4, ?4, NULL, NULL, ?5, ?6, ?7, ?8, ?9, NULL)"
+        } else {
+            "INSERT INTO outrigger_steps VALUES (?1, ?2, ?2, 0, 'call', ?3, ?4, ?4, NULL, NULL, ?5, ?6, ?7, ?8)"
+        };
+        let (now, args) = (self.now(), call.args().get());
         let values = params![
             workflow.id,
-            workflow.next_number(),
+            number,
             call.name,
-            self.now(),
-            call.args().get(),
+            now,
+            args,
             value,
             refusal,
-            detail
+            detail,
+            wait.compensates
         ];
-        self.sql.change(insert, values).map(drop)
+        self.add_step(insert, values)?;
+        self.note_refusal_data(&workflow.id, number, outcome)
+    }
+
+    /// The last value is that of `compensates`.
+    fn add_step(&self, insert: &'static str, values: &[&dyn ToSql]) -> Result<()> {
+        self.sql
+            .change(insert, &values[..values.len() - usize::from(!self.sql.has_editions())])
+            .map(drop)
     }
 
     /// Adds the steps of a wait, and begins them. Its commands are left to the caller.
@@ -352,17 +406,20 @@ impl Agent<'_> {
         let (id, first_number) = (&*workflow.id, workflow.next_number());
         let (is_cancelled, received) = (workflow.must_cancel(wait), self.receivable(id, wait)?);
         // If a `first` has its winner at once, none of its other steps begins.
-        let has_call = wait.steps.iter().any(|it| it.kind == Kind::Call);
-        let begins = !is_cancelled && (!wait.first || received.is_empty() && !has_call);
+        let begins = !is_cancelled && (!wait.first || received.is_empty() && !wait.has_call());
         for (number, step) in (first_number..).zip(&wait.steps) {
             let link = if begins {
                 self.begin_step(workflow, &wait.steps[..(number - first_number) as usize], step)?
             } else {
                 None
             };
-            let insert = "INSERT INTO outrigger_steps VALUES (?, ?, ?, ?, ?, ?, ?, NULL, NULL, ?, ?, NULL, NULL, NULL)";
+            let insert = if self.sql.has_editions() {
+                "INSERT INTO outrigger_steps VALUES (?, ?, ?, ?, ?, ?, ?, NULL, NULL, ?, ?, NULL, NULL, NULL, ?, NULL)"
+            } else {
+                "INSERT INTO outrigger_steps VALUES (?, ?, ?, ?, ?, ?, ?, NULL, NULL, ?, ?, NULL, NULL, NULL)"
+            };
             let (kind, args) = (step.kind.name(), step.args().get());
-            self.sql.change(
+            self.add_step(
                 insert,
                 params![
                     id,
@@ -373,7 +430,8 @@ impl Agent<'_> {
                     step.name,
                     self.now(),
                     link,
-                    args
+                    args,
+                    wait.compensates
                 ],
             )?;
         }
@@ -479,12 +537,15 @@ impl Agent<'_> {
             "UPDATE outrigger_workflows SET state = 'failed', error = ? WHERE id = ?",
             params![one_line(error), id],
         )?;
+        self.leave_parent(id)?;
         self.forget_wakes(id)
     }
 
     pub(crate) fn begin_again(&mut self, workflow: &Workflow, args: &RawValue) -> Result<()> {
         let (id, cause) = (&workflow.id, causes::hash(&[&workflow.cause, "again"]));
         self.sql.change("DELETE FROM outrigger_steps WHERE workflow = ?", params![id])?;
+        let update = "UPDATE outrigger_workflows SET changed_at = NULL, edition = (SELECT edition FROM outrigger_facts) WHERE id = ?";
+        self.change_newer(update, params![id])?;
         let update = "UPDATE outrigger_workflows SET args = ?, cause = ?, started_ms = ?, changes = '[]', is_cancelled = is_cancelled AND ? WHERE id = ?";
         self.sql
             .change(
@@ -494,18 +555,27 @@ impl Agent<'_> {
             .map(drop)
     }
 
-    pub(crate) fn finish(&mut self, id: &str, outcome: Outcome, keep_ms: u64) -> Result<()> {
+    pub(crate) fn finish(
+        &mut self,
+        workflow: &Workflow,
+        outcome: Outcome,
+        keep_ms: u64,
+    ) -> Result<()> {
         let state = match &outcome {
             Ok(_) => "done",
-            Err(refusal) if refusal.error == CANCELLATION => "cancelled",
+            Err(refusal) if refusal.kind == CANCELLATION => "cancelled",
             Err(_) => "refused",
         };
-        self.end(id, state, outcome, keep_ms)
+        if workflow.is_owed_cancellation() && state != "cancelled" {
+            let update = "UPDATE outrigger_workflows SET cancelled_too_late = 1 WHERE id = ?";
+            self.change_newer(update, params![workflow.id])?;
+        }
+        self.end(&workflow.id, state, outcome, keep_ms)
     }
 
     fn end(&mut self, id: &str, state: &str, outcome: Outcome, keep_ms: u64) -> Result<()> {
         let delete_ms = self.after(keep_ms).next_multiple_of(DELETION_STEP_MS).cast_signed();
-        let error = outcome.as_ref().err().map(|it| format!("{}: {}", it.error, it.detail));
+        let error = outcome.as_ref().err().map(|it| format!("{}: {}", it.kind, it.detail));
         let update = "UPDATE outrigger_workflows SET state = ?, ended_ms = ?, delete_ms = ?, result = ?, error = ? WHERE id = ? \
                       RETURNING parent, parent_step";
         let values = params![state, self.now(), delete_ms, outcome.as_ref().ok(), error, id];

@@ -1,7 +1,11 @@
 //! A workflow with its journal, as the program gets it.
 //!
-//! A cancellation is only a flag. Whether the function has been told, and whether it is compensating, follows from the journal.
+//! A cancellation is only a flag. Whether the function has been told follows from the journal. Whether it is compensating
+//! is what its library says with a step, or else follows from the journal, too.
 
+use std::collections::BTreeMap;
+
+use rusqlite::types::ValueRef;
 use rusqlite::{OptionalExtension, Result, Row};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -9,7 +13,7 @@ use serde_json::value::RawValue;
 use super::replay::{NewStep, NewWait};
 use crate::tables::causes;
 use crate::tables::sql::Sql;
-use crate::tables::work::{json_at, number_at};
+use crate::tables::work::{Sizes, json_at, number_at};
 
 /// The value of `withdrawn` for a step that another step of its wait has beaten.
 pub(super) const LOST: &str = "lost";
@@ -24,13 +28,22 @@ pub(crate) struct Workflow {
     #[serde(skip)]
     pub(crate) args: Box<RawValue>,
     started_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    edition: Option<u16>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_child: bool,
     /// The changes at which it has taken the new way.
     pub(super) changes: Vec<String>,
+    /// Those at which it has taken the old way first, each with the number of waits before its new way.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) changed_at: BTreeMap<String, u32>,
     pub(super) waits: Vec<Wait>,
     #[serde(skip)]
     pub(super) cause: String,
     #[serde(skip)]
     is_cancelled: bool,
+    #[serde(skip)]
+    pub(super) most: Sizes,
 }
 
 /// The steps that the function waits for at one time.
@@ -42,6 +55,8 @@ pub(crate) struct Wait {
     ended_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     winner: Option<usize>,
+    #[serde(skip)]
+    compensates: Option<bool>,
     pub(super) steps: Vec<Step>,
 }
 
@@ -63,9 +78,22 @@ pub(crate) struct Step {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Refused {
-    pub(super) kind: String,
-    pub(super) detail: String,
+pub(crate) struct Refused {
+    pub(crate) kind: String,
+    pub(crate) detail: String,
+    /// Its attributes. Only the library reads them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) data: Option<Box<RawValue>>,
+}
+
+impl Refused {
+    pub(super) fn new(kind: &str, detail: impl Into<String>) -> Self {
+        Self { kind: kind.to_owned(), detail: detail.into(), data: None }
+    }
+
+    pub(super) fn data(&self) -> Option<&str> {
+        self.data.as_deref().map(RawValue::get)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,7 +130,12 @@ impl Kind {
 impl Workflow {
     /// `None` if it does not exist, is halted, or has ended.
     pub(crate) fn running(sql: &Sql, id: &str) -> Result<Option<Self>> {
-        let select = "SELECT name, args, started_ms, changes, cause, is_cancelled FROM outrigger_workflows WHERE id = ? AND state = 'running'";
+        let select = if sql.has_editions() {
+            "SELECT name, args, started_ms, changes, cause, is_cancelled, parent IS NOT NULL, edition, coalesce(changed_at, '{}') \
+             FROM outrigger_workflows WHERE id = ? AND state = 'running'"
+        } else {
+            "SELECT name, args, started_ms, changes, cause, is_cancelled, 0, NULL, '{}' FROM outrigger_workflows WHERE id = ? AND state = 'running'"
+        };
         let read = |row: &Row<'_>| {
             Ok(Self {
                 id: id.to_owned(),
@@ -113,13 +146,22 @@ impl Workflow {
                 waits: Vec::new(),
                 cause: row.get(4)?,
                 is_cancelled: row.get(5)?,
+                is_child: row.get(6)?,
+                edition: row.get(7)?,
+                changed_at: serde_json::from_str(row.get_ref(8)?.as_str()?).unwrap_or_default(),
+                most: Sizes::of(sql),
             })
         };
         let Some(mut it) = sql.own(select)?.query_one([id], read).optional()? else {
             return Ok(None);
         };
-        let select = "SELECT number, number = wait, is_first, kind, name, args, value, refusal, detail, ended_ms, withdrawn \
-                      FROM outrigger_steps WHERE workflow = ? ORDER BY number";
+        let select = if sql.has_editions() {
+            "SELECT number, number = wait, is_first, kind, name, args, value, refusal, detail, ended_ms, withdrawn, compensates, refusal_data \
+             FROM outrigger_steps WHERE workflow = ? ORDER BY number"
+        } else {
+            "SELECT number, number = wait, is_first, kind, name, args, value, refusal, detail, ended_ms, withdrawn, NULL, NULL \
+             FROM outrigger_steps WHERE workflow = ? ORDER BY number"
+        };
         let mut select = sql.own(select)?;
         let mut rows = select.query([id])?;
         while let Some(row) = rows.next()? {
@@ -128,18 +170,26 @@ impl Workflow {
                     first: row.get(2)?,
                     ended_ms: None,
                     winner: None,
+                    compensates: row.get(11)?,
                     steps: Vec::new(),
                 });
             }
-            let (has_value, refusal): (_, Option<String>) =
-                (row.get_ref(6)?.as_str_or_null()?.is_some(), row.get(7)?);
+            let json = |column| {
+                let is_there = row.get_ref(column)? != ValueRef::Null;
+                is_there.then(|| json_at(row, column)).transpose()
+            };
+            let (refusal, data): (Option<String>, _) = (row.get(7)?, json(12)?);
             let step = Step {
                 number: row.get(0)?,
                 kind: Kind::at(row, 3)?,
                 name: row.get(4)?,
                 args: json_at(row, 5)?,
-                value: has_value.then(|| json_at(row, 6)).transpose()?,
-                refused: refusal.zip(row.get(8)?).map(|(kind, detail)| Refused { kind, detail }),
+                value: json(6)?,
+                refused: refusal.zip(row.get(8)?).map(|(kind, detail)| Refused {
+                    kind,
+                    detail,
+                    data,
+                }),
                 ended_ms: row.get::<_, Option<i64>>(9)?.map(i64::cast_unsigned),
                 withdrawn: row.get(10)?,
             };
@@ -166,7 +216,7 @@ impl Workflow {
         (step.ended_ms, step.value) =
             (Some(time_ms), RawValue::from_string(message.get().replace(['\n', '\r'], "")).ok());
         for loser in wait.steps.iter_mut().filter(|it| wait.first && it.ended_ms.is_none()) {
-            let refused = Refused { kind: "Cancelled".to_owned(), detail: String::new() };
+            let refused = Refused::new("Cancelled", "");
             (loser.ended_ms, loser.withdrawn, loser.refused) =
                 (Some(time_ms), Some(LOST.to_owned()), Some(refused));
         }
@@ -191,7 +241,9 @@ impl Workflow {
         let of_step = |it: &Step| {
             it.args.get().len()
                 + it.value.as_ref().map_or(0, |it| it.get().len())
-                + it.refused.as_ref().map_or(0, |it| it.detail.len())
+                + it.refused
+                    .as_ref()
+                    .map_or(0, |it| it.detail.len() + it.data().map_or(0, str::len))
         };
         self.waits.iter().flat_map(|it| &it.steps).map(of_step).sum()
     }
@@ -222,29 +274,45 @@ impl Workflow {
             .any(|it| it.withdrawn.as_deref() == Some(CANCELLED))
     }
 
-    /// Whether the steps that follow a refusal have not come to a pause yet.
+    /// Whether it was cancelled, and the function has not been told.
+    pub(super) fn is_owed_cancellation(&self) -> bool {
+        self.is_cancelled && !self.knows_of_cancellation()
+    }
+
+    /// Whether the steps that follow a refusal have come neither to a pause, nor to a wait that is said to be no compensation.
     fn is_compensating(&self) -> bool {
-        let decides =
-            |it: &&Wait| it.refusal().is_some() || it.steps.iter().any(|step| step.kind.is_pause());
+        let decides = |it: &&Wait| {
+            it.refusal().is_some()
+                || it.compensates == Some(false)
+                || it.steps.iter().any(|step| step.kind.is_pause())
+        };
         self.ended_waits().iter().rfind(decides).is_some_and(|it| it.refusal().is_some())
     }
 
-    fn must_cancel_at(&self, mut kinds: impl Iterator<Item = Kind>) -> bool {
-        self.is_cancelled
-            && !self.knows_of_cancellation()
-            && (kinds.any(Kind::is_pause) || !self.is_compensating())
+    fn must_cancel_at(
+        &self,
+        compensates: Option<bool>,
+        mut kinds: impl Iterator<Item = Kind>,
+    ) -> bool {
+        self.is_owed_cancellation()
+            && match compensates {
+                // A refund may sleep between its tries. But a message need never come.
+                Some(true) => kinds.any(|it| it == Kind::Receive),
+                Some(false) => true,
+                None => kinds.any(Kind::is_pause) || !self.is_compensating(),
+            }
     }
 
     /// Whether the function gets `Cancelled` in place of this wait.
     pub(crate) fn must_cancel(&self, wait: &NewWait) -> bool {
-        self.must_cancel_at(wait.steps.iter().map(|it| it.kind))
+        self.must_cancel_at(wait.compensates, wait.steps.iter().map(|it| it.kind))
     }
 
     /// Whether the open wait has steps that a cancellation must withdraw.
     pub(crate) fn must_cancel_open_wait(&self) -> bool {
         self.open_wait().is_some_and(|wait| {
             wait.steps.iter().any(Step::is_wanted)
-                && self.must_cancel_at(wait.steps.iter().map(|it| it.kind))
+                && self.must_cancel_at(wait.compensates, wait.steps.iter().map(|it| it.kind))
         })
     }
 }

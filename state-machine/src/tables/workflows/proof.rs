@@ -29,13 +29,16 @@ const PART_TIME: Duration = Duration::from_secs(2);
 
 /// Whether the running version still has to be proven.
 #[derive(Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Proofs {
     /// Of the program, if these are the tables of a node that keeps versions.
     pub(crate) version: Option<Version>,
     pub(crate) can_go_back: bool,
+    /// An edition is admitted at the same entry.
+    pub(crate) has_edition: bool,
     /// Whether another version may have run the last entry.
     pub(crate) is_other_version: bool,
-    /// Whether workflows wait for the proof, too. Then the tables ask for an entry at once.
+    /// Whether workflows or an edition wait for that entry, too. Then the tables ask for an entry at once.
     pub(crate) is_due: bool,
 }
 
@@ -75,7 +78,7 @@ impl Proofs {
                 let select = "SELECT version IS NOT ?, EXISTS (SELECT 1 FROM outrigger_workflows WHERE state = 'running') FROM outrigger_facts";
                 let (is_other, has_some): (bool, bool) =
                     sql.own(select)?.query_one([version.to_string()], |row| row.try_into())?;
-                (is_other, is_other && has_some)
+                (is_other, is_other && (has_some || self.has_edition))
             }
             version => (version.is_some(), false),
         };
@@ -198,7 +201,7 @@ fn replay(
     proof.count += 1;
     match workflow.judge(end.map_err(|broken| Unproven::Program(id.clone(), broken))?) {
         Ok((_, changes)) => {
-            for (change, is_new) in changes {
+            for (change, is_new) in changes.are_new {
                 *proof.old_ways.entry(name.clone()).or_default().entry(change).or_default() +=
                     u64::from(!is_new);
             }

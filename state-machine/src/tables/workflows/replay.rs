@@ -10,11 +10,10 @@ use super::Outcome;
 use super::journal::{Kind, Refused, Workflow};
 use crate::tables::run::{End, arguments, check_name, even_null};
 use crate::tables::sql::Failure;
-use crate::tables::work::MAX_ARGS_BYTES;
+use crate::tables::work::{MAX_DETAIL_BYTES, Sizes};
 
 /// Each wake-up reads and replays the whole journal.
 const MAX_STEPS: usize = 1000;
-const MAX_JOURNAL_BYTES: usize = 4 << 20;
 /// Most names that a workflow gives to `changed`.
 const MAX_CHANGES: usize = 100;
 /// Characters of the arguments of a step that an error shows.
@@ -29,13 +28,21 @@ pub(crate) enum Next {
     Again(Box<RawValue>),
 }
 
-/// For each change that the function has asked about: whether it takes the new way.
-pub(crate) type Changes = BTreeMap<String, bool>;
+/// The changes that the function has asked about.
+#[derive(Default)]
+pub(crate) struct Changes {
+    /// Whether it has taken only the new way.
+    pub(super) are_new: BTreeMap<String, bool>,
+    /// See [`Workflow::changed_at`].
+    pub(super) at: BTreeMap<String, u32>,
+}
 
 #[derive(Deserialize)]
 pub(crate) struct NewWait {
     #[serde(default)]
     pub(super) first: bool,
+    /// `None` if the library cannot tell.
+    pub(super) compensates: Option<bool>,
     pub(super) steps: Vec<NewStep>,
 }
 
@@ -62,7 +69,9 @@ struct Answer {
     refused: Option<Refused>,
     again: Option<Box<RawValue>>,
     #[serde(default)]
-    changes: Changes,
+    changes: BTreeMap<String, bool>,
+    #[serde(default)]
+    changed_at: BTreeMap<String, u32>,
 }
 
 /// Why a workflow cannot go on with this code.
@@ -72,8 +81,8 @@ pub(crate) enum Unfit {
     Differs { number: u32, was: String, now: String },
     #[error("{0}")]
     Failed(String),
-    #[error("its journal would have more than {MAX_STEPS} steps or {} MiB. End each round of a long loop with flow.again", MAX_JOURNAL_BYTES >> 20)]
-    TooLong,
+    #[error("its journal would have more than {MAX_STEPS} steps or {} MiB. End each round of a long loop with flow.again", .0 >> 20)]
+    TooLong(usize),
     #[error("the answer of its library is invalid: {0}")]
     Invalid(String),
 }
@@ -89,6 +98,10 @@ impl From<Failure> for Unfit {
 }
 
 impl NewWait {
+    pub(crate) fn has_call(&self) -> bool {
+        self.steps.iter().any(|it| it.kind == Kind::Call)
+    }
+
     /// Returns the command that it calls, if it does nothing else.
     pub(crate) fn only_call(&self) -> Option<&NewStep> {
         self.steps
@@ -100,21 +113,41 @@ impl NewWait {
         for step in &mut self.steps {
             // A sleep has no name.
             let name = if step.kind == Kind::Sleep { "sleep" } else { &step.name };
-            step.args = Some(arguments(name, step.args.as_deref())?);
+            step.args = Some(arguments(name, step.args.as_deref(), workflow.most)?);
             step.then.iter().try_for_each(|name| check_name(name))?;
         }
         let bytes = workflow.bytes()
             + self.steps.iter().map(|it| it.name.len() + it.args().get().len()).sum::<usize>();
         if workflow.next_number() as usize - 1 + self.steps.len() > MAX_STEPS
-            || bytes > MAX_JOURNAL_BYTES
+            || bytes > workflow.most.journal
         {
-            return Err(Unfit::TooLong);
+            return Err(Unfit::TooLong(workflow.most.journal));
         }
         if self.steps.is_empty() {
             Err(Unfit::Invalid("a wait has no step".to_owned()))
         } else {
             Ok(())
         }
+    }
+}
+
+impl Refused {
+    /// Returns the refusal of a program as a journal can hold it.
+    pub(in crate::tables) fn checked(mut self, most: Sizes) -> Result<Self, Unfit> {
+        self.detail.truncate(self.detail.floor_char_boundary(MAX_DETAIL_BYTES));
+        if !is_name(&self.kind) {
+            "Refused".clone_into(&mut self.kind);
+        }
+        if self.data().is_some_and(|it| it.len() > most.value) {
+            let (kind, kib) = (self.kind, most.value >> 10);
+            return Err(Unfit::Failed(format!(
+                "the attributes of {kind} have more than {kib} KiB"
+            )));
+        }
+        // In JSON, they can only be white space. The journal must fit into a line.
+        self.data =
+            self.data().and_then(|it| RawValue::from_string(it.replace(['\n', '\r'], "")).ok());
+        Ok(self)
     }
 }
 
@@ -158,8 +191,10 @@ impl Workflow {
                 return Err(Unfit::Failed(error));
             }
         };
-        let changes = std::mem::take(&mut answer.changes);
-        if changes.len() > MAX_CHANGES || changes.keys().any(|it| it.len() > MAX_CHANGES) {
+        let (are_new, mut at) =
+            (std::mem::take(&mut answer.changes), std::mem::take(&mut answer.changed_at));
+        at.retain(|name, _| are_new.contains_key(name));
+        if are_new.len() > MAX_CHANGES || are_new.keys().any(|it| it.len() > MAX_CHANGES) {
             return Err(Unfit::Failed(format!(
                 "flow.changed takes at most {MAX_CHANGES} names of at most {MAX_CHANGES} bytes"
             )));
@@ -187,22 +222,20 @@ impl Workflow {
                 return Err(Unfit::Differs { number: wait.steps[0].number, was, now });
             }
         };
-        Ok((next, changes))
+        Ok((next, Changes { are_new, at }))
     }
 
     fn next(&self, answer: Answer) -> Result<Next, Unfit> {
         Ok(match answer {
             Answer { wait: Some(mut wait), .. } => wait.check(self).map(|()| Next::Wait(wait))?,
-            Answer { again: Some(args), .. } => Next::Again(arguments(&self.name, Some(&args))?),
-            Answer { refused: Some(Refused { kind, mut detail }), .. } => {
-                detail.truncate(detail.floor_char_boundary(MAX_ARGS_BYTES));
-                Next::Ends(Err(Refusal::new(
-                    if is_name(&kind) { &kind } else { "Refused" },
-                    detail,
-                )))
+            Answer { again: Some(args), .. } => {
+                Next::Again(arguments(&self.name, Some(&args), self.most)?)
             }
-            Answer { result: Some(result), .. } if result.get().len() > MAX_ARGS_BYTES => {
-                return Err(Unfit::Failed(super::LONG_RESULT.to_owned()));
+            Answer { refused: Some(refused), .. } => Next::Ends(Err(refused.checked(self.most)?)),
+            Answer { result: Some(result), .. }
+                if let Some(why) = self.most.long_result(result.get().as_bytes()) =>
+            {
+                return Err(Unfit::Failed(why));
             }
             Answer { result: Some(result), .. } => Next::Ends(Ok(result.get().to_owned())),
             Answer { .. } => {

@@ -33,8 +33,10 @@ const described = (ids, order, limit) => `SELECT w.id, w.name, state, started_ms
   LEFT JOIN outrigger_steps s ON s.workflow = w.id
     AND s.number = coalesce(chosen.step, (SELECT min(number) FROM outrigger_steps o WHERE o.workflow = w.id AND o.ended_ms IS NULL))
   ORDER BY chosen.moved ${order}, w.id`;
-const ONE = `SELECT id, name, state, started_ms, ended_ms, is_cancelled, parent, ${cut("args")} AS args, ${cut("result")} AS result, ${cut("error")} AS error
-  FROM outrigger_workflows WHERE id = ?`;
+// Below level 13, the table lacks the last column. Its name then means the column of the outer query.
+const ONE = `SELECT id, name, state, started_ms, ended_ms, is_cancelled, parent, ${cut("args")} AS args, ${cut("result")} AS result, ${cut("error")} AS error,
+    (SELECT (SELECT cancelled_too_late FROM outrigger_workflows WHERE id = w.id) FROM (SELECT NULL AS cancelled_too_late)) AS cancelled_too_late
+  FROM outrigger_workflows w WHERE id = ?`;
 const STEPS = `SELECT number, wait, is_first, kind, name AS step_name, began_ms, ended_ms, withdrawn, link, ${DUE},
     ${cut("args")} AS args, ${cut("value")} AS value, ${cut("refusal || ': ' || detail")} AS refusal
   FROM outrigger_steps s WHERE workflow = ? AND number > ? ORDER BY number LIMIT ${PAGE_STEPS}`;
@@ -193,7 +195,8 @@ export function startWorkflows({ $, make, set, svg, select, paced, show, table, 
     const back = make("p", "", set(make("a", "", "← All workflows"), { href: "#workflows" }));
     show("workflow", [id, it, steps, messages, it?.ended_ms ?? now()], () => (!it ? [back, make("p", "quiet", `There is no workflow ${id}. An ended workflow is deleted after some days.`)] : [
       back,
-      make("h2", "title", make("code", "", it.id), badge(it, steps), it.is_cancelled && !it.ended_ms ? make("span", "badge attention", "told to cancel") : null),
+      make("h2", "title", make("code", "", it.id), badge(it, steps), it.is_cancelled && !it.ended_ms ? make("span", "badge attention", "told to cancel") : null,
+        it.cancelled_too_late ? make("span", "badge attention", "a cancellation came too late") : null),
       terms([
         ["Workflow", make("code", "", `${it.name} ${it.args}`)],
         ["Parent", it.parent && link(it.parent)],
