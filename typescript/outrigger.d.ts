@@ -221,8 +221,9 @@ export interface Attempt {
   /** When the command asked for the effect. */
   readonly time: Date;
   /**
-   * Aborted at the timeout of an effect with `atOnce`, `perSecond` or `timeout`. Give it to `fetch`,
-   * because the try ends only when your function does.
+   * Aborted with `Cancelled` when the effect's workflow no longer waits for it, and at the timeout of an
+   * effect with `atOnce`, `perSecond` or `timeout`. Give it to `fetch`, because the try ends only when
+   * your function does.
    */
   readonly signal: Signal;
 }
@@ -244,14 +245,17 @@ export interface AppOptions {
    */
   migrations: string | Readonly<Record<string, string>> | ReadonlyMap<string, string>;
   /**
-   * Your subclasses of `Refused`. Clients get these classes, with only their `message`. In an object,
-   * as in `{ Taken }`, each key becomes the name of its class. So no bundler can change that name.
+   * Your subclasses of `Refused`. Clients get these classes with their `message`, and workflows also
+   * with their attributes. In an object, as in `{ Taken }`, each key becomes the name of its class. So no
+   * bundler can change that name.
    */
   refusals?: readonly RefusalClass[] | Readonly<Record<string, RefusalClass>>;
+  /** Chooses the present rules, so a new program should name it. Without it, those of earlier releases hold. */
+  edition?: 2027 | undefined;
   /**
-   * The text of a `Date` in SQL. Choose 'sqlite': that of `CURRENT_TIMESTAMP`, with a fraction only if
-   * there is one. 'rfc3339' is the default, such as `2026-01-01 12:00:00.000000Z`. Stored rows keep
-   * their text, so a change needs a migration.
+   * The text of a `Date` in SQL, for a program without the edition. 'sqlite' is that of the edition and
+   * of `CURRENT_TIMESTAMP`. 'rfc3339' is the default, such as `2026-01-01 12:00:00.000000Z`. Stored rows
+   * keep their text, so a change needs a migration.
    */
   times?: 'sqlite' | 'rfc3339' | undefined;
 }
@@ -406,6 +410,11 @@ export interface Flow<Args = any> {
   ): Wait<{ [At in keyof S]: [position: Position<At>, result: ResultOf<S[At]>] }[number]>;
   /** False for a workflow that has passed this place before the code had it. Write the name as a literal. */
   changed(name: string): boolean;
+  /**
+   * Says that the steps from here on undo nothing, so that a cancellation can reach them. Call it after
+   * you have handled a refusal, if the workflow goes on with its work.
+   */
+  endCompensation(): void;
   /** Begins the workflow again, with an empty journal. Its id and its unread messages stay. */
   again(...args: NoArgs extends Args ? [args?: Args] : [args: Args]): Wait<never>;
 }
@@ -417,6 +426,8 @@ export interface WorkflowStatus<R = unknown> {
   /** `null` until the workflow is `done`. */
   readonly result: R | null;
   readonly error: string | null;
+  /** The workflow was cancelled, but has ended without getting `Cancelled`. */
+  readonly cancelledTooLate?: true;
 }
 
 // ---- Clients ----

@@ -1,7 +1,9 @@
 // Collects the functions of a program, and checks what the compiler does not check in JavaScript.
 
 const { resolve } = require('node:path');
+const { inspect } = require('node:util');
 const { isAsyncFunction, isGeneratorFunction, isMap } = require('node:util').types;
+const { EDITION } = require('./edition.js');
 const { limitsOf, planOf } = require('./effects.js');
 const { IS_MINIFIED, REFUSALS, Refused, nameByKeys } = require('./errors.js');
 const { directoryOfCaller } = require('./files.js');
@@ -18,7 +20,7 @@ const ROUTE_OPTIONS = ['args', 'result', 'description', 'argsSchema', 'resultSch
 const EFFECT_OPTIONS = ['args', 'result', 'tries', 'giveUpAfter', 'atOnce', 'perSecond', 'timeout'];
 const NO_TIMES =
   'in SQL, a Date of this App is another text than CURRENT_TIMESTAMP, so comparisons can miss rows. ' +
-  "Give the App times: 'sqlite', and convert stored times as docs/sql.md shows. " +
+  'Give the App edition: 2027, and convert stored times as docs/editions.md shows. ' +
   "To keep the present text, write times: 'rfc3339'";
 const NO_NAMES =
   'a minifier has renamed the classes of this App, so clients get other names for its refusals. ' +
@@ -32,20 +34,21 @@ class App {
   /** @param {string} name @param {import('../outrigger.js').AppOptions} options */
   constructor(name, options) {
     if (typeof name !== 'string') throw new TypeError('write new App(NAME, { migrations })');
-    checkOptions(`the app ${name}`, options, ['migrations', 'refusals', 'times']);
-    const { migrations, refusals = {}, times } = options;
-    if (![undefined, 'sqlite', 'rfc3339'].includes(times)) {
-      throw new TypeError(`times must be 'sqlite' or 'rfc3339', not ${String(times)}`);
-    }
+    checkOptions(`the app ${name}`, options, ['migrations', 'refusals', 'edition', 'times']);
+    const { migrations, refusals = {}, edition } = options;
+    const times = timesOf(options);
     const classes = listRefusals(refusals);
     const warnings = times ? [] : [NO_TIMES];
-    if (IS_MINIFIED && classes.length && !isPlainObject(refusals)) warnings.push(NO_NAMES);
+    if (IS_MINIFIED && classes.length && !isPlainObject(refusals)) {
+      if (edition) throw new TypeError(NO_NAMES);
+      warnings.push(NO_NAMES);
+    }
     const declared =
       typeof migrations === 'string'
         ? { directory: resolve(directoryOfCaller(new.target), migrations) }
         : { migrations: listMigrations(migrations) };
     this.name = name;
-    this.#program = new Program({ ...declared, warnings }, classes, times);
+    this.#program = new Program({ ...declared, warnings, edition }, classes, times);
     programs.set(this, this.#program);
   }
 
@@ -129,6 +132,21 @@ class App {
     handles.set(name, it);
     return it;
   }
+}
+
+/** @param {import('../outrigger.js').AppOptions} options */
+function timesOf({ edition, times }) {
+  if (![undefined, 'sqlite', 'rfc3339'].includes(times))
+    throw new TypeError(`times must be 'sqlite' or 'rfc3339', not ${String(times)}`);
+  if (edition === undefined) return times;
+  if (edition !== EDITION)
+    throw new TypeError(`edition must be the number ${EDITION}, not ${inspect(edition)}`);
+  if (times === 'rfc3339') {
+    throw new TypeError(
+      `the edition ${EDITION} writes times as SQLite does: remove times: 'rfc3339', and convert stored times as docs/editions.md shows`,
+    );
+  }
+  return 'sqlite';
 }
 
 /** @param {string} kind @param {string} name @param {unknown} run */

@@ -1,17 +1,20 @@
 // The options of effects, and their tries.
 
 const { QueryFailed, Refused, Unavailable, toReason } = require('./errors.js');
+const { Stop } = require('./stops.js');
 const { tracebackOf } = require('./tracebacks.js');
 const { toMs } = require('./values.js');
 
 /**
  * @typedef {import('./program.js').Program} Program
  * @typedef {{ effect: { id: string, name: string, time_ms: number, data: object }, attempt: number,
- *   timeout_ms?: number }} Request
+ *   timeout_ms?: number, level?: number, stop_file?: string }} Request
  * @typedef {(error: unknown) => string} Report gets each exception, and returns its text
  */
 
 const MAX_AT_ONCE = 1000;
+/** An `AggregateError` can contain itself. */
+const MAX_NESTING = 8;
 /** `setTimeout` fires at once after a longer delay. */
 const MAX_DELAY_MS = 2 ** 31 - 1;
 
@@ -45,7 +48,7 @@ async function perform(program, request, report) {
   } catch (error) {
     return failure(error, report(error));
   }
-  return attempt(work, request, new AbortController().signal, report);
+  return attempt(work, request, report);
 }
 
 /**
@@ -60,14 +63,14 @@ async function begin(program, request, report) {
   } catch (error) {
     return { ...failure(error, /** @type {Error} */ (error).message), kind: 'unfit' };
   }
-  const [controller, timeoutMs] = [new AbortController(), request.timeout_ms ?? MAX_DELAY_MS];
+  const [{ stop }, timeoutMs] = [work, request.timeout_ms ?? MAX_DELAY_MS];
   const abort = () => {
     const reason = new Error(`${request.effect.name} has reached its timeout of ${timeoutMs} ms`);
-    controller.abort(Object.assign(reason, { name: 'TimeoutError' }));
+    stop.abort(Object.assign(reason, { name: 'TimeoutError' }));
   };
   const timer = setTimeout(abort, Math.min(timeoutMs, MAX_DELAY_MS));
   try {
-    return await attempt(work, request, controller.signal, report);
+    return await attempt(work, request, report);
   } finally {
     clearTimeout(timer);
   }
@@ -79,32 +82,54 @@ function failure(error, text) {
 }
 
 /** @param {Program} program @param {Request} request */
-function prepare(program, { effect: { name, data } }) {
+function prepare(program, request) {
+  const { name, data } = request.effect;
+  program.enter(request);
   const it = program.find(name, 'effect');
-  return { it, args: it.checkArgs(data) };
+  return { it, args: it.checkArgs(data), stop: new Stop(name, request.stop_file) };
 }
 
-/** @param {ReturnType<typeof prepare>} work @param {Request} request @param {AbortSignal} signal @param {Report} report */
-async function attempt({ it, args }, { effect: { id, time_ms }, attempt }, signal, report) {
-  const context = { id, attempt, time: new Date(time_ms) };
+/** @param {ReturnType<typeof prepare>} work @param {Request} request @param {Report} report */
+async function attempt({ it, args, stop }, request, report) {
+  const { program } = it;
+  const { id, time_ms } = request.effect;
+  const context = { id, attempt: request.attempt, time: new Date(time_ms) };
   // Not enumerable, because a program can send the whole object to its receiver.
-  Object.defineProperty(context, 'signal', { value: signal });
+  Object.defineProperty(context, 'signal', { get: () => stop.signal });
   let result;
   try {
     result = await it.run(context, args);
   } catch (error) {
-    // These two come from a client that the effect uses, and can pass.
-    const canPass = error instanceof Unavailable || error instanceof QueryFailed;
-    if (error instanceof Refused && !canPass)
-      return { result: { refused: toReason(error.message) } };
-    return failure(error, report(error));
+    program.enter(request);
+    const errors = membersOf(error, program.hasNewRules ? MAX_NESTING : 0);
+    const refusal = errors.find(givesUp);
+    if (!refusal) return failure(error, report(error));
+    for (const other of errors) if (!givesUp(other)) report(other);
+    return { result: { refused: toReason(refusal.message) } };
+  } finally {
+    stop.end();
   }
+  program.enter(request); // Other requests have come meanwhile.
   try {
-    return { result: it.writeResult(result) };
+    return { result: it.storeResult(result), warning: program.takeWarning() };
   } catch (error) {
     // Another try would repeat the effect.
+    if (program.hasNewRules) return { ...failure(error, report(error)), kind: 'result' };
     return { result: { refused: toReason(`done, but ${report(error)}`) } };
   }
+}
+
+/** `Promise.any` throws an `AggregateError`. @param {unknown} error @param {number} depth @returns {unknown[]} */
+function membersOf(error, depth) {
+  if (!(depth && error instanceof AggregateError && Array.isArray(error.errors))) return [error];
+  return [...new Set(error.errors.flatMap((it) => membersOf(it, depth - 1)))];
+}
+
+/** The two other refusals come from a client that the effect uses, and can pass. @param {unknown} error @returns {error is Refused} */
+function givesUp(error) {
+  return (
+    error instanceof Refused && !(error instanceof Unavailable || error instanceof QueryFailed)
+  );
 }
 
 module.exports = { begin, limitsOf, perform, planOf };

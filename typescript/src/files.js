@@ -52,25 +52,30 @@ function packageOf(file) {
   return installed(file) ?? dirname(file);
 }
 
+/** Returns the frames that have called this function. @param {Function} called @param {number} limit */
+function callersOf(called, limit) {
+  const { prepareStackTrace, stackTraceLimit } = Error;
+  try {
+    Object.assign(Error, {
+      stackTraceLimit: limit,
+      prepareStackTrace: (/** @type {Error} */ _, /** @type {unknown} */ sites) => sites,
+    });
+    /** @type {{ stack?: NodeJS.CallSite[] }} */
+    const trace = {};
+    Error.captureStackTrace(trace, called);
+    return trace.stack ?? [];
+  } finally {
+    Object.assign(Error, { prepareStackTrace, stackTraceLimit });
+  }
+}
+
 /**
  * Returns the directory of the package that has called this function. The working directory would not
  * do: the copy of a version must find its own migrations.
  * @param {Function} called
  */
 function directoryOfCaller(called) {
-  const { prepareStackTrace, stackTraceLimit } = Error;
-  try {
-    Object.assign(Error, {
-      stackTraceLimit: 1,
-      prepareStackTrace: (/** @type {Error} */ _, /** @type {unknown} */ sites) => sites,
-    });
-    /** @type {{ stack?: NodeJS.CallSite[] }} */
-    const trace = {};
-    Error.captureStackTrace(trace, called);
-    return packageOf(resolve(toPath(trace.stack?.[0]?.getFileName() ?? 'no file')));
-  } finally {
-    Object.assign(Error, { prepareStackTrace, stackTraceLimit });
-  }
+  return packageOf(resolve(toPath(callersOf(called, 1)[0]?.getFileName() ?? 'no file')));
 }
 
 /** Returns the fields `modules`, `package` and `surroundings` of `hello`. */
@@ -192,4 +197,4 @@ function digest(place, files) {
   return hash.digest('hex').slice(0, 8);
 }
 
-module.exports = { describeFiles, directoryOfCaller, isMain };
+module.exports = { callersOf, describeFiles, directoryOfCaller, isMain };

@@ -25,7 +25,7 @@ class Flow {
   call(command, args) {
     return this.#make(() => {
       const it = this.#own(command, 'command', 'timer');
-      return new Step('call', it, it.writeCheckedArgs(args), {});
+      return new Step('call', it, it.takeArgs(args), {});
     });
   }
 
@@ -33,13 +33,13 @@ class Flow {
   effect(effect, args) {
     return this.#make(() => {
       const it = this.#own(effect, 'effect');
-      return new Step('effect', it, it.writeCheckedArgs(args), it.plan);
+      return new Step('effect', it, it.takeArgs(args), it.plan);
     });
   }
 
   /** @param {unknown} delay */
   sleep(delay) {
-    return this.#make(() => new Step('sleep', undefined, '{}', { after_ms: toMs(delay) }));
+    return this.#make(() => new Step('sleep', undefined, undefined, { after_ms: toMs(delay) }));
   }
 
   /** @param {unknown} message @param {{ timeout?: unknown }} options */
@@ -47,7 +47,7 @@ class Flow {
     return this.#make(() => {
       checkOptions('flow.receive', options, ['timeout']);
       const plan = options.timeout === undefined ? {} : { after_ms: toMs(options.timeout) };
-      return new Step('receive', this.#own(message, 'message'), '{}', plan);
+      return new Step('receive', this.#own(message, 'message'), undefined, plan);
     });
   }
 
@@ -55,7 +55,7 @@ class Flow {
   child(workflow, args) {
     return this.#make(() => {
       const it = this.#own(workflow, 'workflow');
-      return new Step('child', it, it.writeCheckedArgs(args), {});
+      return new Step('child', it, it.takeArgs(args), {});
     });
   }
 
@@ -71,7 +71,7 @@ class Flow {
 
   /** @param {unknown} [args] */
   again(args) {
-    return this.#make(() => new Again(this.#workflow.writeCheckedArgs(args)));
+    return this.#make(() => new Again(this.#workflow.takeArgs(args)));
   }
 
   /** @param {unknown} name */
@@ -79,6 +79,10 @@ class Flow {
     if (typeof name === 'string' && name) return this.#replay.changed(name);
     this.#replay.fail(new TypeError("flow.changed needs a name, such as 'fraud-check'"));
     return false;
+  }
+
+  endCompensation() {
+    this.#replay.endCompensation();
   }
 
   /**

@@ -1,6 +1,16 @@
-const { InvalidArguments } = require('./errors.js');
+const { isDeepStrictEqual } = require('node:util');
+const { Defaults, withDefaults } = require('./defaults.js');
+const { InvalidArguments, Refused } = require('./errors.js');
 const { isPlainObject, parse, stringify, typeOf } = require('./json.js');
-const { validate } = require('./validators.js');
+const { findLoss } = require('./losses.js');
+const { fromTexts } = require('./texts.js');
+const { mapLeaves } = require('./trees.js');
+const { jsonSchemaOf, validate } = require('./validators.js');
+
+/**
+ * Arguments that the program has given: their JSON, what their validator makes of it, and what they lose.
+ * @typedef {{ json: string, checked: unknown, loss?: string }} Args
+ */
 
 /** A function or a message of a program. Clients, `tx` and `flow` name it by this object. */
 class Handle {
@@ -12,6 +22,7 @@ class Handle {
   keepMs;
   /** For an outcome. @type {Handle | undefined} */
   effect;
+  defaults = new Defaults((args) => this.checkArgs(args));
 
   /**
    * @param {import('./program.js').Program} program
@@ -60,13 +71,30 @@ class Handle {
     return stringify(args, `${this.name}: args`);
   }
 
-  /** For the arguments of a client. @param {unknown} args */
+  /** The JSON Schema of the arguments, if there is one. */
+  get argsSchema() {
+    return this.options.argsSchema ?? jsonSchemaOf(this.options.args, 'input');
+  }
+
+  /** For the arguments of a client. @param {object} args */
   acceptArgs(args) {
-    return this.#validate(
-      'args',
-      args,
-      (problem, refusal) => refusal ?? new InvalidArguments(`${this.name}: ${problem}`),
-    );
+    /** @param {unknown} it */
+    const accept = (it) =>
+      this.#validate(
+        'args',
+        it,
+        (problem, refusal) => refusal ?? new InvalidArguments(`${this.name}: ${problem}`),
+      );
+    if (this.kind !== 'query') return accept(args);
+    if (!this.options.args)
+      return (this.program.edition && fromTexts(args, this.argsSchema)) || args;
+    try {
+      return accept(args);
+    } catch (error) {
+      const typed = error instanceof Refused && fromTexts(args, this.argsSchema);
+      if (!typed) throw error;
+      return accept(typed);
+    }
   }
 
   /** For arguments that the program has written. A refusal would drop their work. @param {unknown} args */
@@ -78,27 +106,73 @@ class Handle {
     );
   }
 
-  /** Returns the JSON of arguments for later. A mistake shows now. @param {unknown} args */
-  writeCheckedArgs(args) {
+  /** For arguments that are used later. A mistake shows now. @param {unknown} args @returns {Args} */
+  takeArgs(args = {}) {
     const json = this.writeArgs(args);
-    this.checkArgs(parse(json));
-    return json;
+    const checked = this.checkArgs(parse(json));
+    const place = `${this.name}: args`;
+    let loss = findLoss(args, parse(json), place);
+    try {
+      // The validator can make up for the loss, or drop the field anyway.
+      loss &&= findLoss(this.checkArgs(args), checked, place);
+    } catch {
+      // It accepts only the changed value.
+    }
+    return { json, checked, loss };
   }
 
-  /** @param {unknown} result */
+  /** Returns the JSON to store. A replay does not call it for a stored step. @param {Args} args */
+  storeArgs({ json, checked, loss }) {
+    if (!this.program.hasNewRules) return json;
+    this.program.complain(loss);
+    if (!this.options.args) return json;
+    const [filled, isStable] = this.defaults.fill(json, checked);
+    if (!isStable) {
+      this.program.complain(
+        `the validator of ${this.name} gives other arguments at each use, and does not take them back unchanged: ` +
+          'make the time or the random value in the caller, and pass it',
+      );
+    }
+    return filled;
+  }
+
+  /** For a client. @param {unknown} result */
   writeResult(result) {
     return stringify(this.#checkResult(result) ?? null, `${this.name}: result`);
+  }
+
+  /** For a workflow or an outcome function. @param {unknown} result */
+  storeResult(result) {
+    const [sent, place] = [this.#checkResult(result) ?? null, `${this.name}: result`];
+    const json = stringify(sent, place);
+    if (!this.program.hasNewRules) return json;
+    let [arrived, problem] = [undefined, 'it adds other fields'];
+    try {
+      arrived = this.readResult(parse(json));
+    } catch (error) {
+      problem = /** @type {Error} */ (error).message;
+    }
+    if (this.options.result && !isDeepStrictEqual(withNumbers(arrived), withNumbers(parse(json)))) {
+      this.program.complain(
+        `the validator result of ${this.name} must accept its own output unchanged, because a replay checks the ` +
+          `stored result again: convert the result in the function (${problem})`,
+      );
+    }
+    this.program.complain(findLoss(sent, arrived, place));
+    return json;
   }
 
   /**
    * For a result in a journal. The validator has already converted it once, so now the validator
    * only checks it, and adds the defaults of new fields.
    * @param {unknown} stored
+   * @returns {any}
    */
   readResult(stored) {
     if (!this.options.result) return stored;
     try {
-      return withDefaults(stored, this.#checkResult(structuredClone(stored)));
+      const checked = this.#checkResult(structuredClone(stored));
+      return withDefaults(stored, checked, Boolean(this.program.edition));
     } catch (error) {
       if (stored !== null) throw error;
       this.#checkResult(undefined); // No result is stored as null, too.
@@ -118,7 +192,7 @@ class Handle {
   /** @param {string} option @param {unknown} value @param {Parameters<typeof validate>[2]} toError */
   #validate(option, value, toError) {
     const validator = this.options[option];
-    const checked = validate(validator, value, toError);
+    const checked = validate(validator, value, toError, this.program.hasNewRules);
     // What a type guard or an assertion returns would take the place of the value.
     const isVerdict =
       checked === undefined || (typeof checked === 'boolean' && typeof value === 'object');
@@ -131,16 +205,7 @@ class Handle {
   }
 }
 
-/** Returns `stored` with the fields that only `checked` has. @param {any} stored @param {any} checked @returns {unknown} */
-function withDefaults(stored, checked) {
-  if (Array.isArray(stored) && Array.isArray(checked))
-    return stored.map((it, at) => withDefaults(it, checked[at]));
-  if (!isPlainObject(stored) || !isPlainObject(checked)) return stored;
-  const kept = Object.entries(stored).map(([key, it]) => [key, withDefaults(it, checked[key])]);
-  const added = Object.entries(checked).filter(
-    ([key, it]) => it !== undefined && !Object.hasOwn(stored, key),
-  );
-  return Object.fromEntries([...kept, ...added]);
-}
+/** @param {unknown} value */
+const withNumbers = (value) => mapLeaves(value, (it) => (typeof it === 'bigint' ? Number(it) : it));
 
 module.exports = { Handle };

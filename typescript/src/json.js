@@ -4,6 +4,8 @@ const { InvalidValue } = require('./errors.js');
 
 /** The node reads no deeper JSON. */
 const MAX_DEPTH = 128;
+/** Of arguments, a message or a result between a program's functions. */
+const MAX_VALUE_BYTES = 256 << 10;
 const HALF_OF_A_PAIR = /\p{Surrogate}/u;
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** No valid text begins with it. */
@@ -88,4 +90,4 @@ function parse(json) {
   );
 }
 
-module.exports = { checkText, isPlainObject, parse, stringify, typeOf };
+module.exports = { MAX_DEPTH, MAX_VALUE_BYTES, checkText, isPlainObject, parse, stringify, typeOf };

@@ -1,6 +1,8 @@
 // Runs the functions of an app, for a node or for a sandbox.
 
 const { isGeneratorObject } = require('node:util').types;
+const { writeAttributes } = require('./attributes.js');
+const { LEVEL_OF_EDITION, NEEDS_LEVEL } = require('./edition.js');
 const { NotFound, Refused, toReason } = require('./errors.js');
 const { parse } = require('./json.js');
 const { Replay } = require('./replay.js');
@@ -20,6 +22,7 @@ const SHORTAGES = ['EIO', 'EMFILE', 'ENFILE', 'ENOMEM', 'ENOSPC'];
 /** For errors with these codes, this machine is to blame, and not the code. */
 const TROUBLES = [...SHORTAGES, 'MODULE_NOT_FOUND', 'ERR_MODULE_NOT_FOUND'];
 const LEVEL_OF_RESULTS = 9;
+const MAX_WARNING_CHARACTERS = 300;
 
 /** Whether only this node runs it. @param {Run} run */
 const runsOnce = (run) => (run.level ?? 0) >= LEVEL_OF_RESULTS;
@@ -38,16 +41,39 @@ class Program {
   functions = new Map();
   /** @type {Map<string, Handle>} */
   messages = new Map();
+  /** Whether the present request has the level of the edition. */
+  hasNewRules = true;
+  /** For the next answer. @type {string | undefined} */
+  #warning;
 
   /**
-   * @param {object} declared the migrations and the warnings, as fields of `hello`
+   * @param {{ edition?: number, warnings: string[] }} declared with the migrations, as fields of `hello`
    * @param {readonly Function[]} refusals
    * @param {import('./values.js').Times} times
    */
   constructor(declared, refusals, times) {
     this.declared = declared;
+    this.edition = declared.edition;
     this.times = times;
     this.refusals = refusals;
+  }
+
+  /** Follows the rules of a request's level. @param {{ level?: number }} request */
+  enter({ level = 0 }) {
+    this.hasNewRules = level >= LEVEL_OF_EDITION;
+  }
+
+  /** Refuses with the edition. A program without it may work today, so it gets a warning. @param {string} [problem] */
+  complain(problem) {
+    if (problem === undefined) return;
+    if (this.edition) throw new TypeError(problem);
+    this.#warning ??= toReason(problem.slice(0, MAX_WARNING_CHARACTERS));
+  }
+
+  takeWarning() {
+    const warning = this.#warning;
+    this.#warning = undefined;
+    return warning;
   }
 
   /** Returns the field `tables` of `hello`. */
@@ -56,11 +82,12 @@ class Program {
     const tables = { ...this.declared, ...this.#declareEffects(), ...this.#declareWorkflows() };
     for (const list of ['commands', 'queries', 'schedules', 'schemas'])
       tables[list] = Object.create(null);
-    for (const { kind, name, options } of this.functions.values()) {
+    for (const it of this.functions.values()) {
+      const { kind, name, options } = it;
       if (options.cron)
         tables.schedules[name] = { cron: options.cron, zone: options.zone ?? 'UTC' };
       if (kind !== 'command' && kind !== 'query') continue;
-      const args = options.argsSchema ?? jsonSchemaOf(options.args, 'input');
+      const args = it.argsSchema;
       const result = options.resultSchema ?? jsonSchemaOf(options.result, 'output');
       tables[kind === 'command' ? 'commands' : 'queries'][name] = {
         description: options.description,
@@ -90,13 +117,15 @@ class Program {
   }
 
   /**
-   * Holds the conversation of one request `run`.
+   * Holds the conversation of one request `run`. Returns the warning of its answer.
    * @param {Run} run
    * @param {import('./pipe.js').Pipe} pipe
    * @param {(error: unknown) => string} report gets each exception, and returns its text
    * @param {(refusal: Refused) => void} [notice] gets each refusal
    */
   run(run, pipe, report, notice) {
+    // A query has no level, because it writes nothing.
+    this.enter(run.kind === 'query' ? { level: LEVEL_OF_EDITION } : run);
     let hasEnded = false;
     /** @param {string} members */
     const send = (members) => pipe.send(`{"id":${run.id ?? 0},${members}}`);
@@ -120,38 +149,50 @@ class Program {
           ? new Replay(this.find(run.name, 'workflow'), run.workflow, notice).run(run.args)
           : this.#call(run, ask, noteTime);
       end = `"value":${value}`;
-    } catch (error) {
-      const isRefused = isRefusal(run, error);
-      if (isRefused) notice?.(error);
-      else isTimeless = false;
+    } catch (thrown) {
+      let [error, data] = [thrown, ''];
+      try {
+        if (run.kind === 'step' && error instanceof Refused) data = writeAttributes(error, this);
+      } catch (problem) {
+        error = problem;
+      }
       const isTrouble = runsOnce(run) && TROUBLES.includes(/** @type {any} */ (error)?.code);
-      const failure = isRefused
-        ? { refused: toReason(error.message), kind: error.constructor.name }
-        : {
-            error: toReason(report(error)),
-            traceback: tracebackOf(error),
-            kind: isTrouble ? 'machine' : undefined,
-          };
-      end = JSON.stringify(failure).slice(1, -1);
+      if (isRefusal(run, error)) {
+        notice?.(error);
+        end = membersOf({ refused: toReason(error.message), kind: error.constructor.name }) + data;
+      } else {
+        isTimeless = false;
+        end = membersOf({
+          error: toReason(report(error)),
+          traceback: tracebackOf(error),
+          kind: isTrouble ? 'machine' : undefined,
+        });
+      }
     }
     hasEnded = true;
+    const warning = this.takeWarning();
+    if (warning) end += `,${membersOf({ warning })}`;
     send(isTimeless ? `${end},"timeless":true` : end);
+    return warning;
   }
 
   /** Returns the JSON of the result. @param {Run} run @param {import('./tables.js').Ask} ask @param {() => void} noteTime */
   #call(run, ask, noteTime) {
     const { kind, name, work } = run;
+    if (this.edition && !this.hasNewRules) throw new Error(NEEDS_LEVEL);
     const it = this.find(name, kind);
     const isFromProgram = work || kind === 'step';
     const args = isFromProgram ? (it.effect ?? it).checkArgs(run.args) : it.acceptArgs(run.args);
     const tables =
       kind === 'query'
-        ? new Reader(ask, run.time_ms, this.times, noteTime)
+        ? new Reader(ask, run.time_ms, this, noteTime)
         : new Transaction(ask, run, this);
-    const result = it.run(tables, ...(kind === 'outcome' ? [outcomeOf(run), args] : [args]));
-    rejectPromise(result, `${name} has returned a promise: only an effect can be async`);
+    const result = it.run(tables, ...(it.effect ? [outcomeOf(run, it.effect), args] : [args]));
+    const problem = `${name} has returned a promise: only an effect can be async`;
+    rejectPromise(result, problem, this.hasNewRules);
     if (isGeneratorObject(result)) throw new TypeError(`${name} must not use yield`);
-    return it.kind === 'command' || it.kind === 'query' ? it.writeResult(result) : 'null';
+    if (it.kind !== 'command' && it.kind !== 'query') return 'null';
+    return kind === 'step' ? it.storeResult(result) : it.writeResult(result);
   }
 
   /**
@@ -159,6 +200,7 @@ class Program {
    * @param {{ kind: string, name: string, args: object }} request
    */
   inspect({ kind, name, args }) {
+    this.enter({ level: LEVEL_OF_EDITION }); // It has no level, and writes nothing.
     try {
       const it = this.find(name, kind);
       (it.effect ?? it).checkArgs(args);
@@ -177,11 +219,15 @@ class Program {
   }
 }
 
-/** @param {Run} run */
-function outcomeOf({ work: id, outcome: { result, error } = {} }) {
+/** @param {object} fields */
+const membersOf = (fields) => JSON.stringify(fields).slice(1, -1);
+
+/** @param {Run} run @param {Handle} effect */
+function outcomeOf({ work: id, outcome: { result, error } = {} }, effect) {
   // Only the trial of an upgrade sends an empty result. It cannot know a value of the type.
   if (!result) return { id, result: null, error: error || 'the effect has no result' };
-  return { id, result: parse(result), error: null };
+  const stored = parse(result);
+  return { id, result: effect.program.edition ? effect.readResult(stored) : stored, error: null };
 }
 
 /**

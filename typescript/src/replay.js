@@ -1,6 +1,8 @@
 // One wake-up of a workflow: runs its function from the beginning, and answers its steps from the journal.
 
 const { isGeneratorObject } = require('node:util').types;
+const { withAttributes, writeAttributes } = require('./attributes.js');
+const { Changes } = require('./changes.js');
 const { Refused, refusalOfKind, toReason } = require('./errors.js');
 const { Flow } = require('./flow.js');
 const { typeOf } = require('./json.js');
@@ -11,7 +13,8 @@ const { rejectPromise } = require('./validators.js');
  * @typedef {import('./steps.js').StoredStep} StoredStep
  * @typedef {import('./steps.js').Yieldable} Yieldable
  * @typedef {{ first?: boolean, ended_ms?: number, winner?: number, steps: StoredStep[] }} Wait
- * @typedef {{ id: string, started_ms: number, changes?: string[], waits: Wait[] }} Journal
+ * @typedef {{ id: string, started_ms: number, is_child?: boolean, changes?: string[],
+ *   changed_at?: Record<string, number>, waits: Wait[] }} Journal
  * @typedef {{ value?: unknown, refusal?: Refused }} Outcome
  */
 
@@ -21,8 +24,9 @@ class Replay {
   #notice;
   /** The number of waits whose outcome the function has got. */
   #passed = 0;
-  /** @type {Map<string, boolean>} */
-  #changes = new Map();
+  #changes;
+  /** Whether the function has ended a compensation since its last wait. */
+  #hasEndedCompensation = false;
   /** What the function has made, and not yet yielded. @type {Set<Yieldable>} */
   #expected = new Set();
   /** The first mistake in the use of `flow`. @type {unknown} */
@@ -37,6 +41,7 @@ class Replay {
     this.#workflow = workflow;
     this.#journal = journal;
     this.#notice = notice;
+    this.#changes = new Changes(journal, workflow.program);
   }
 
   get nowMs() {
@@ -45,11 +50,11 @@ class Replay {
 
   /** @param {string} name */
   changed(name) {
-    const { changes = [], waits } = this.#journal;
-    const answer =
-      this.#changes.get(name) ?? (changes.includes(name) || this.#passed === waits.length);
-    this.#changes.set(name, answer);
-    return answer;
+    return this.#changes.answer(name, this.#passed);
+  }
+
+  endCompensation() {
+    this.#hasEndedCompensation = this.#workflow.program.hasNewRules;
   }
 
   /** @param {Yieldable} step must be part of the next wait */
@@ -67,8 +72,7 @@ class Replay {
   run(args) {
     const it = this.#workflow;
     const end = this.#drive(it.run(new Flow(this, it, this.#journal.id), it.checkArgs(args)));
-    const changes = JSON.stringify(Object.fromEntries(this.#changes));
-    return `{"passed":${this.#passed},"changes":${changes},${end}}`;
+    return `{"passed":${this.#passed},${this.#changes.toJson()},${end}}`;
   }
 
   /**
@@ -82,13 +86,14 @@ class Replay {
     for (;;) {
       let next;
       try {
-        next = outcome.refusal ? body.throw(outcome.refusal) : body.next(outcome.value);
+        // One call for both, because `flow.changed` compares stacks.
+        next = body[outcome.refusal ? 'throw' : 'next'](outcome.refusal ?? outcome.value);
       } catch (error) {
         return this.#refuse(error);
       }
       if (next.done) return this.#return(next.value);
       const asked = this.#take(next.value);
-      if (asked instanceof Again) return `"again":${asked.args}`;
+      if (asked instanceof Again) return `"again":${this.#workflow.storeArgs(asked.args)}`;
       const [steps, isFirst] = [stepsOf(asked), asked.kind === 'first'];
       if (!steps.length) {
         outcome = { value: [] };
@@ -100,18 +105,24 @@ class Replay {
         isFirst === Boolean(wait.first) &&
         steps.every((it, at) => it.matches(wait.steps[at]));
       if (!matches || typeof wait.ended_ms !== 'number') {
-        const members = `"wait":{"first":${isFirst},"steps":[${steps.map((it) => it.toJson())}]}`;
+        const rule = this.#hasEndedCompensation ? ',"compensates":false' : '';
+        const members = `"wait":{"first":${isFirst}${rule},"steps":[${steps.map((it) => it.toJson(!wait))}]}`;
         return matches ? `${members},"matches":true` : members;
       }
       outcome = this.#outcomeOf(asked, wait);
       this.#passed += 1;
+      this.#hasEndedCompensation = false;
     }
   }
 
   /** Checks what the function has yielded. @param {unknown} yielded @returns {Step | Group | Again} */
   #take(yielded) {
-    const { name } = this.#workflow;
-    rejectPromise(yielded, `${name} has yielded a promise: do that work in an effect`);
+    const { name, program } = this.#workflow;
+    rejectPromise(
+      yielded,
+      `${name} has yielded a promise: do that work in an effect`,
+      program.hasNewRules,
+    );
     if (this.#mistake) throw this.#mistake;
     if (isGeneratorObject(yielded))
       throw new TypeError(`${name} has yielded a generator: write yield* in place of yield`);
@@ -145,7 +156,9 @@ class Replay {
       if (!refused) continue;
       // The app can have a class of its own with a name such as TimedOut.
       const own = kind === 'call' || kind === 'child' ? this.#workflow.program.refusals : [];
-      return { refusal: refusalOfKind(refused.kind, refused.detail, own) };
+      return {
+        refusal: withAttributes(refusalOfKind(refused.kind, refused.detail, own), refused.data),
+      };
     }
     const values = positions.map((at) => this.#read(steps[at], wait.steps[at]));
     if (asked.kind === 'all') return { value: values };
@@ -168,11 +181,15 @@ class Replay {
   /** @param {unknown} result */
   #return(result) {
     const it = this.#workflow;
-    rejectPromise(result, `${it.name} has returned a promise: do that work in an effect`);
+    rejectPromise(
+      result,
+      `${it.name} has returned a promise: do that work in an effect`,
+      it.program.hasNewRules,
+    );
     this.#checkNothingIsLeft();
     if (isGeneratorObject(result))
       throw new TypeError(`${it.name} has returned a generator: write return yield*`);
-    return `"result":${it.writeResult(result)}`;
+    return `"result":${this.#journal.is_child ? it.storeResult(result) : it.writeResult(result)}`;
   }
 
   /** @param {unknown} error what the function has thrown */
@@ -182,7 +199,9 @@ class Replay {
     this.#notice?.(error);
     // A refusal from the journal keeps its kind, also if this version lacks the class.
     const kind = error.constructor === Refused ? error.name : error.constructor.name;
-    return `"refused":${JSON.stringify({ kind, detail: toReason(error.message) })}`;
+    const members = JSON.stringify({ kind, detail: toReason(error.message) }).slice(1, -1);
+    const data = this.#journal.is_child ? writeAttributes(error, this.#workflow.program) : '';
+    return `"refused":{${members}${data}}`;
   }
 }
 

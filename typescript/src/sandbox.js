@@ -8,10 +8,10 @@ const { join } = require('node:path');
 const { programOf } = require('./app.js');
 const { REFUSALS, refusal } = require('./errors.js');
 const { Handle } = require('./handle.js');
-const { parse, stringify } = require('./json.js');
+const { MAX_VALUE_BYTES, parse, stringify } = require('./json.js');
 const { checkOptions } = require('./options.js');
 const { Pipe } = require('./pipe.js');
-const { checkWorkflowId } = require('./tables.js');
+const { checkWorkflowId, toStatus } = require('./tables.js');
 const { fromSql, statement, toMs } = require('./values.js');
 
 class Sandbox {
@@ -63,7 +63,7 @@ class Sandbox {
 
   /** @param {unknown} id */
   workflow(id) {
-    return parse(this.#order({ workflow: checkWorkflowId(id) }));
+    return toStatus(parse(this.#order({ workflow: checkWorkflowId(id) })));
   }
 
   /** @param {unknown} time */
@@ -90,8 +90,14 @@ class Sandbox {
     if (!id) throw new TypeError('this effect does not wait: take one from effects()');
     const result =
       end.error === undefined
-        ? this.#program.find(name, 'effect').writeResult(end.result)
+        ? this.#program.find(name, 'effect').storeResult(end.result)
         : undefined;
+    warn(this.#program.takeWarning());
+    if (Buffer.byteLength(result ?? '') > MAX_VALUE_BYTES) {
+      throw new RangeError(
+        `the result of ${name} has more than ${MAX_VALUE_BYTES >> 10} KiB: store it outside, and return its address`,
+      );
+    }
     this.#order({ finish: { effect: id, result, error: end.error } });
   }
 
@@ -134,7 +140,7 @@ class Sandbox {
     pipe.send(stringify(order, 'the order for the sandbox'));
     let message = parse(pipe.receive());
     for (; !message.done; message = parse(pipe.receive()))
-      program.run(message, pipe, report, notice);
+      warn(program.run(message, pipe, report, notice));
 
     const { done } = message;
     // Only the node can say which workflow stops an upgrade.
@@ -150,6 +156,11 @@ class Sandbox {
     if (done.refused !== undefined) throw refusal(done.refused, program.refusals);
     return done.value;
   }
+}
+
+/** A node would log it. @param {string | undefined} warning */
+function warn(warning) {
+  if (warning) process.emitWarning(warning);
 }
 
 /** A cluster refuses a version with a flaw, too. @param {import('./program.js').Program} program */

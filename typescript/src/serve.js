@@ -7,7 +7,7 @@ const { describeFiles } = require('./files.js');
 const { parse } = require('./json.js');
 const { Pipe } = require('./pipe.js');
 const { SHORTAGES, runsOnce } = require('./program.js');
-const { Tracebacks } = require('./tracebacks.js');
+const { Tracebacks, logStray } = require('./tracebacks.js');
 
 /** @param {string} name @param {import('./program.js').Program} program */
 function serve(name, program) {
@@ -26,13 +26,11 @@ function serve(name, program) {
 
   /** @param {any} request */
   async function answer(request) {
-    if (request.op === 'perform') return perform(program, request, reportRarely);
-    if (request.op === 'begin') {
-      // A promise that one effect has forgotten must not end all other effects. An uncaught exception
-      // still ends the process, because it can leave shared state half changed.
-      if (!process.listeners('unhandledRejection').includes(reportRarely))
-        process.on('unhandledRejection', reportRarely);
-      return begin(program, request, reportRarely);
+    if (request.op === 'perform' || request.op === 'begin') {
+      outlive('unhandledRejection');
+      // An attempt whose callback has thrown may never end, and its clients may be half changed.
+      process.off('uncaughtException', logStray);
+      return (request.op === 'begin' ? begin : perform)(program, request, reportRarely);
     }
     if (request.op === 'inspect') return program.inspect(request);
     if (request.op !== 'hello')
@@ -43,6 +41,9 @@ function serve(name, program) {
 
   /** @param {import('./program.js').Run} request */
   function run(request) {
+    // What comes after the end of a run cannot reach the tables, so it must not cost other runs the process.
+    outlive('unhandledRejection');
+    outlive('uncaughtException');
     setBlocking(process.stdin, true);
     program.run(request, pipe, (error) => {
       // The program restarts, and runs it again. About a command, a majority decides.
@@ -55,14 +56,33 @@ function serve(name, program) {
 
   // Between requests, the event loop runs: the connections of effects need that.
   process.stdin.on('data', (bytes) => {
-    pipe.add(bytes);
-    while (pipe.hasLine) {
-      const request = parse(pipe.receive());
-      if (request.op === 'run') run(request);
-      else answer(request).then((it) => pipe.send(JSON.stringify({ id: request.id, ...it })));
+    try {
+      pipe.add(bytes);
+      while (pipe.hasLine) {
+        const request = parse(pipe.receive());
+        if (request.op === 'run') run(request);
+        else
+          answer(request)
+            .then((it) => pipe.send(JSON.stringify({ id: request.id, ...it })))
+            .catch(crash);
+      }
+    } catch (error) {
+      crash(error);
     }
   });
   process.stdin.on('end', () => process.exit());
+}
+
+/** Until the first request, such an error ends the program, so that a version that cannot start is noticed. @param {string} event */
+function outlive(event) {
+  if (!(/** @type {NodeJS.EventEmitter} */ (process).listeners(event).includes(logStray)))
+    process.on(event, logStray);
+}
+
+/** For a request that gets no answer. @param {unknown} error */
+function crash(error) {
+  console.error(error);
+  process.exit(1);
 }
 
 /** Sends all other output to standard error. Returns the file descriptor for answers. */

@@ -5,8 +5,9 @@ const { parse } = require('./json.js');
 
 /**
  * @typedef {import('./handle.js').Handle} Handle
+ * @typedef {import('./handle.js').Args} Args
  * @typedef {{ kind: string, name: string, args: object, value?: unknown,
- *   refused?: { kind: string, detail: string } }} StoredStep
+ *   refused?: { kind: string, detail: string, data?: object } }} StoredStep
  */
 
 class Yieldable {
@@ -26,7 +27,7 @@ class Step extends Yieldable {
   /**
    * @param {'call' | 'effect' | 'sleep' | 'receive' | 'child'} kind
    * @param {Handle | undefined} handle a sleep has none
-   * @param {string} args as JSON
+   * @param {Args | undefined} args only a function has them
    * @param {object} plan further fields for the node, which no replay compares
    */
   constructor(kind, handle, args, plan) {
@@ -38,20 +39,20 @@ class Step extends Yieldable {
     this.plan = plan;
   }
 
-  toJson() {
+  /** @param {boolean} isNew whether the node will store it */
+  toJson(isNew) {
+    const args = isNew && this.args ? this.handle?.storeArgs(this.args) : this.args?.json;
     const members = JSON.stringify({ kind: this.kind, name: this.name, ...this.plan }).slice(1, -1);
-    return `{${members},"args":${this.args}}`;
+    return `{${members},"args":${args ?? '{}'}}`;
   }
 
   /** @param {StoredStep} stored */
   matches({ kind, name, args }) {
     if (kind !== this.kind || name !== this.name) return false;
-    if (isDeepStrictEqual(args, parse(this.args))) return true;
-    if (!this.handle) return false;
+    const json = this.args?.json ?? '{}';
+    if (isDeepStrictEqual(args, parse(json))) return true;
     try {
-      // The validator adds the defaults of new arguments.
-      const [stored, asked] = [args, parse(this.args)].map((it) => this.handle?.checkArgs(it));
-      return isDeepStrictEqual(stored, asked);
+      return this.handle?.defaults.match(json, args) ?? false;
     } catch {
       return false;
     }
@@ -75,7 +76,7 @@ class Group extends Yieldable {
 }
 
 class Again extends Yieldable {
-  /** @param {string} args as JSON */
+  /** @param {Args} args */
   constructor(args) {
     super('flow.again(…)');
     this.args = args;

@@ -96,17 +96,24 @@ function checkWorkflowId(id) {
   throw new TypeError(`the id of a workflow is a string, not ${typeOf(id)}`);
 }
 
+/** @param {any} described a workflow as the node describes it, or `null` */
+function toStatus(described) {
+  if (!described?.cancelled_too_late) return described;
+  const { cancelled_too_late: cancelledTooLate, ...rest } = described;
+  return { ...rest, cancelledTooLate };
+}
+
 /** @implements {DeclaredReader} */
 class Reader {
   #ask;
   #timeMs;
-  #times;
+  #program;
   #noteTime;
 
-  /** @param {Ask} ask @param {number} timeMs @param {import('./values.js').Times} times */
-  constructor(ask, timeMs, times, noteTime = () => {}) {
+  /** @param {Ask} ask @param {number} timeMs @param {import('./program.js').Program} program */
+  constructor(ask, timeMs, program, noteTime = () => {}) {
     this.#noteTime = noteTime;
-    this.#times = times;
+    this.#program = program;
     this.#ask = ask;
     this.#timeMs = timeMs;
   }
@@ -118,14 +125,14 @@ class Reader {
 
   /** @param {string} sql @param {unknown[]} values */
   sql(sql, ...values) {
-    return request(this.#ask, statement(sql, values, this.#times)).rows.map(fromSql);
+    return request(this.#ask, statement(sql, values, this.#program.times)).rows.map(fromSql);
   }
 
   /** @param {unknown[]} statements */
   batch(...statements) {
     /** @param {unknown} it */
     const write = (it) => {
-      if (Array.isArray(it)) return statement(it[0], [...it].slice(1), this.#times);
+      if (Array.isArray(it)) return statement(it[0], [...it].slice(1), this.#program.times);
       throw new TypeError(
         `batch needs an array for each statement, such as ['SELECT ?', 7], not ${typeOf(it)}`,
       );
@@ -155,7 +162,8 @@ class Reader {
 
   /** @param {unknown} id */
   workflow(id) {
-    return request(this.#ask, stringify({ workflow: checkWorkflowId(id) }, 'the id'), parse).value;
+    const question = stringify({ workflow: checkWorkflowId(id) }, 'the id');
+    return toStatus(request(this.#ask, question, parse).value);
   }
 
   /** @param {any[]} parameters perhaps a validator, then the statement and its values */
@@ -163,7 +171,7 @@ class Reader {
     const [validator, sql, ...values] = isValidator(parameters[0])
       ? parameters
       : [undefined, ...parameters];
-    const { columns, rows } = request(this.#ask, statement(sql, values, this.#times));
+    const { columns, rows } = request(this.#ask, statement(sql, values, this.#program.times));
     if (new Set(columns).size < columns.length) {
       throw new TypeError(
         `two columns have the same name: ${columns.join(', ')}; rename one with AS`,
@@ -175,6 +183,7 @@ class Reader {
         validator,
         Object.fromEntries(fromSql(row).map((it, at) => [columns[at], it])),
         (problem) => new TypeError(`a row of "${sql.slice(0, 60)}" is invalid: ${problem}`),
+        this.#program.hasNewRules,
       );
     return { rows, toObject };
   }
@@ -189,7 +198,7 @@ class Transaction extends Reader {
 
   /** @param {Ask} ask @param {import('./program.js').Run} run @param {import('./program.js').Program} program */
   constructor(ask, run, program) {
-    super(ask, run.time_ms, program.times);
+    super(ask, run.time_ms, program);
     this.#ask = ask;
     this.#program = program;
     this.#seed = `${program.cluster}/${run.index}/${run.work ?? ''}`;
@@ -228,7 +237,11 @@ class Transaction extends Reader {
     let result;
     try {
       result = block();
-      rejectPromise(result, 'the function of a savepoint must not be async');
+      rejectPromise(
+        result,
+        'the function of a savepoint must not be async',
+        this.#program.hasNewRules,
+      );
     } catch (error) {
       try {
         this.sql('ROLLBACK TO block');
@@ -286,8 +299,8 @@ class Transaction extends Reader {
   /** @param {Handle} it @param {object} plan @param {unknown} args @returns {string} */
   #plan(it, plan, args) {
     const members = stringify(plan, it.of(this.#program).name).slice(1, -1);
-    return request(this.#ask, `{${members},"args":${it.writeCheckedArgs(args)}}`).value;
+    return request(this.#ask, `{${members},"args":${it.storeArgs(it.takeArgs(args))}}`).value;
   }
 }
 
-module.exports = { Reader, Transaction, checkWorkflowId };
+module.exports = { Reader, Transaction, checkWorkflowId, toStatus };

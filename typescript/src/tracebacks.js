@@ -1,6 +1,7 @@
 // Describes exceptions for the node, and keeps a bug that each client meets from filling the log.
 
 const { inspect } = require('node:util');
+const { withSources } = require('./sourcemaps.js');
 
 const QUIET_MS = 60_000;
 const MAX_PLACES = 1000;
@@ -65,7 +66,7 @@ function ofProgram(frames) {
   if (own === undefined) {
     const lines = frames.split('\n');
     while (lines.length && isCaller(lines[lines.length - 1])) lines.pop();
-    own = lines.join('\n');
+    own = withSources(lines.join('\n'));
     if (shortened.size >= MAX_PLACES) shortened.clear();
     if (frames.length <= MAX_CHARACTERS) shortened.set(frames, own);
   }
@@ -88,8 +89,8 @@ class Tracebacks {
     this.clock = clock;
   }
 
-  /** @param {unknown} error */
-  log(error) {
+  /** @param {unknown} error @param {string} [note] */
+  log(error, note) {
     const place = error instanceof Error ? `${error.name}${split(error)[1]}` : typeof error;
     const [now, last] = [this.clock(), this.#places.get(place)];
     if (last && now - last.loggedAt < QUIET_MS) {
@@ -101,8 +102,16 @@ class Tracebacks {
     const more = last?.leftOut
       ? `\n(and ${last.leftOut} more like it since the last one in this log)`
       : '';
-    this.write(tracebackOf(error) + more); // The node logs one write as one record.
+    // The node logs one write as one record.
+    this.write(tracebackOf(error) + (note ? `\n(${note})` : '') + more);
   }
 }
 
-module.exports = { Tracebacks, tracebackOf };
+const strays = new Tracebacks();
+
+/** Logs an exception that no function of the program can be blamed for. @param {unknown} error */
+function logStray(error) {
+  strays.log(error, 'nothing has awaited or caught this exception');
+}
+
+module.exports = { Tracebacks, logStray, tracebackOf };

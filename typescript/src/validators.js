@@ -2,18 +2,24 @@
 
 const { isPromise } = require('node:util').types;
 const { Refused } = require('./errors.js');
+const { logStray } = require('./tracebacks.js');
+const { mapLeaves } = require('./trees.js');
 
 /** @param {any} it */
 const isValidator = (it) =>
   typeof it === 'function' || typeof it?.['~standard']?.validate === 'function';
+
+/** @typedef {{ message: string, path?: any[], expected?: unknown }} Issue */
 
 /**
  * Returns the checked value.
  * @param {any} validator without one, each value is valid
  * @param {unknown} value
  * @param {(problem: string, refusal?: Refused) => Error} toError `refusal`: if a function threw one
+ * @param {boolean} hasNewRules
+ * @returns {any}
  */
-function validate(validator, value, toError) {
+function validate(validator, value, toError, hasNewRules) {
   if (validator === undefined) return value;
   let found;
   try {
@@ -27,22 +33,55 @@ function validate(validator, value, toError) {
       error instanceof Refused ? error : undefined,
     );
   }
-  for (const it of [found, found.value]) rejectPromise(it, 'a validator must not be async');
-  if (found.issues) throw toError(found.issues.map(describeIssue).join('; '));
-  return found.value;
+  for (const it of [found, found.value])
+    rejectPromise(it, 'a validator must not be async', hasNewRules);
+  if (!found.issues) return found.value;
+  const widened = hasNewRules ? withBigints(value, found.issues) : undefined;
+  if (widened !== undefined) return validate(validator, widened, toError, hasNewRules);
+  throw toError(found.issues.map(describeIssue).join('; '));
 }
 
-/** @param {{ message: string, path?: any[] }} issue */
-function describeIssue({ message, path = [] }) {
-  const place = Array.from(path, (it) => String(it?.key ?? it)).join('.');
-  return place ? `${place}: ${message}` : message;
+/**
+ * JSON and SQL have one kind of integer, so 5n arrives as 5. Returns the value with a `bigint` for each
+ * integer where a schema has asked for one, if there is such an integer.
+ * @param {unknown} value @param {Issue[]} issues
+ */
+function withBigints(value, issues) {
+  const asking = issues.filter((it) => /bigint/i.test(`${it.expected ?? it.message}`));
+  if (!asking.length) return undefined;
+  const paths = new Set(asking.map((it) => JSON.stringify(pathOf(it))));
+  let hasChanged = false;
+  const widened = mapLeaves(value, (it, path) => {
+    if (!Number.isSafeInteger(it) || !paths.has(JSON.stringify(path))) return it;
+    hasChanged = true;
+    return BigInt(it);
+  });
+  return hasChanged ? widened : undefined;
 }
 
-/** @param {unknown} value @param {string} problem */
-function rejectPromise(value, problem) {
-  if (!isPromise(value)) return;
-  value.catch(() => {}); // Otherwise its error would end the process later.
-  throw new TypeError(problem);
+/** @param {Issue} issue */
+const pathOf = ({ path = [] }) => Array.from(path, (it) => String(it?.key ?? it));
+
+/** @param {Issue} issue */
+function describeIssue(issue) {
+  const place = pathOf(issue).join('.');
+  return place ? `${place}: ${issue.message}` : issue.message;
+}
+
+/** Such as the query of a builder, which runs only when it is awaited. @param {any} it */
+const isThenable = (it) => typeof it?.then === 'function' && !isPromise(it);
+
+/** @param {unknown} value @param {string} problem @param {boolean} hasNewRules */
+function rejectPromise(value, problem, hasNewRules) {
+  if (isPromise(value)) {
+    value.catch(logStray); // In a test, its error would otherwise end the process later.
+    throw new TypeError(problem);
+  }
+  if (hasNewRules && (Array.isArray(value) ? value.some(isThenable) : isThenable(value))) {
+    throw new TypeError(
+      `${problem}. An object with then() counts as a promise: run such a query at once, as with its run() or all()`,
+    );
+  }
 }
 
 /**

@@ -86,6 +86,23 @@ test('command that returns a promise fails, and cannot go on later', async (t) =
   );
 });
 
+test('object with then counts as a promise, and is not run', (t) => {
+  // biome-ignore lint/suspicious/noThenProperty: such is the query of a builder
+  const lazy = { then: () => assert.fail('it has run') };
+  const app = newApp();
+  const timers = [lazy, [lazy]].map((it, at) => app.timer(`timer${at}`, () => it));
+  const set = app.command('set', (tx, { at }) => tx.after(1, timers[at]));
+  const block = app.command('block', (tx) => void tx.savepoint(() => lazy));
+  const checked = app.query('checked', { args: () => lazy }, () => 1);
+  const box = open(t, app);
+  for (const at of timers.keys()) {
+    box.call(set, { at });
+    assert.throws(() => box.advance(1), /has returned a promise: .* run such a query at once/);
+  }
+  assert.throws(() => box.call(block), /savepoint must not be async/);
+  assert.throws(() => box.query(checked), /validator must not be async/);
+});
+
 test('random numbers depend only on the entry', (t) => {
   const run = runner(t);
   const [first, second] = [run((tx) => tx.random()), run((tx) => tx.random())];
@@ -234,7 +251,7 @@ test('inspect says whether waiting work could begin, and begins none', async (t)
     .split('\n')
     .map(JSON.parse);
   assert.deepEqual(hello.can, ['tables', 'inspect']);
-  assert.match(hello.tables.warnings[0], /times: 'sqlite'/);
+  assert.match(hello.tables.warnings[0], /edition: 2027/);
   assert.deepEqual(
     answers.map((it) => it.error),
     asked.map((it) => it[3]),
@@ -247,13 +264,18 @@ test('mistake in the use of the package says what to do', (t) => {
   const query = app.query('taken', nothing);
   const box = open(t, app);
   for (const [mistake, message] of [
-    [() => new App('a'), /needs an object of options; it takes \{ migrations, refusals, times \}/],
+    [
+      () => new App('a'),
+      /needs an object of options; it takes \{ migrations, refusals, edition, times \}/,
+    ],
     [() => newApp({ migrations: { first: '', 2: '' } }), /moves the migration "2"/],
     [() => newApp({ migrations: ['CREATE TABLE t (v)'] }), /migrations must be/],
     [() => newApp({ refusals: [Error] }), /must extend Refused/],
     [() => newApp({ refusals: { 'a b': InvalidValue } }), /a name of letters/],
     [() => newApp({ refusals: { A: InvalidValue, B: InvalidValue } }), /refusals twice/],
     [() => newApp({ times: 'iso' }), /times must be 'sqlite' or 'rfc3339', not iso/],
+    [() => newApp({ edition: '2027' }), /edition must be the number 2027, not '2027'/],
+    [() => newApp({ edition: 2027, times: 'rfc3339' }), /remove times: 'rfc3339'/],
     [() => toDate(null), /toDate needs a text .* not null/],
     [() => toDate('2026-13-01 00:00:00'), /not "2026-13-01 00:00:00"/],
     [

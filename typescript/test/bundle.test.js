@@ -20,9 +20,12 @@ const REQUESTS = [
   { columns: [], rows: [] },
 ];
 
-const program = (refusals) => `import { App, ConstraintFailed, isMain, Refused } from 'outrigger';
+const program = (
+  refusals,
+  rules,
+) => `import { App, ConstraintFailed, isMain, Refused } from 'outrigger';
   class Taken extends Refused {}
-  export const app = new App('seats', { migrations: {}, refusals: ${refusals}, times: 'sqlite' });
+  export const app = new App('seats', { migrations: {}, refusals: ${refusals}, ${rules} });
   app.command('book', (tx) => {
     try {
       tx.one('SELECT 1');
@@ -32,13 +35,13 @@ const program = (refusals) => `import { App, ConstraintFailed, isMain, Refused }
   });
   if (isMain(import.meta)) app.run();`;
 
-async function bundle(t, flags, refusals) {
+async function bundle(t, flags, refusals, rules = "times: 'sqlite'") {
   const project = new Project(t);
   project.install('.');
   project.write({
     'package.json': '{"type": "module"}',
     requests: REQUESTS.map((it) => `${JSON.stringify(it)}\n`).join(''),
-    'seats.js': program(refusals),
+    'seats.js': program(refusals, rules),
     'client.js': "import { app } from './seats.js'; console.log(app.name);",
   });
   await project.sh(`esbuild seats.js client.js --bundle --platform=node --outdir=dist ${flags}`);
@@ -63,4 +66,8 @@ test('list of refusals causes a warning only if a minifier has renamed them', as
   const warnings = async (format) => (await bundle(t, FORMATS[format], '[Taken]')).warnings;
   assert.deepEqual(await warnings('CommonJS'), []);
   assert.match((await warnings('minified CommonJS'))[0], /Write refusals: \{ Taken \}/);
+  await assert.rejects(
+    bundle(t, FORMATS['minified CommonJS'], '[Taken]', 'edition: 2027'),
+    /TypeError: a minifier has renamed/,
+  );
 });

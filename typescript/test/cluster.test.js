@@ -78,15 +78,18 @@ test('program on a cluster', async (t) => {
   );
 
   await t.test('effect is tried again, or given up', async () => {
-    for (const to of ['ann', 'nobody', 'down', 'date']) await client.call(counter.send, { to });
+    for (const to of ['date', 'ann', 'nobody', 'down']) await client.call(counter.send, { to });
     await until(
-      'four outcomes',
-      async () => Object.keys(await client.query(counter.mails)).length === 4,
+      'three outcomes',
+      async () => Object.keys(await client.query(counter.mails)).length >= 3,
     );
     const { ann, nobody, down, date } = await client.query(counter.mails);
     assert.deepEqual([ann, nobody], [2, 'no such address']);
     assert.match(down, /no connection/);
-    assert.match(date, /^done, but .*JSON has no Date/);
+    await until('the error of the result that JSON lacks', async () =>
+      /JSON has no Date/.test(await outrigger('effects')),
+    );
+    assert.equal(date, undefined, 'an effect that has happened is not given up');
   });
 
   await t.test('workflow has many effects at once, and one that reaches its timeout', async () => {

@@ -3,6 +3,7 @@
 const assert = require('node:assert/strict');
 const { spawn } = require('node:child_process');
 const { once } = require('node:events');
+const { join } = require('node:path');
 const { createInterface } = require('node:readline');
 const { test } = require('node:test');
 const { App } = require('outrigger');
@@ -27,6 +28,8 @@ const PROGRAM = `const { App, Refused } = require('outrigger');
   });
   app.effect('refuse', { atOnce: 1 }, () => { throw new Refused('no'); });
   app.effect('alone', { tries: 1 }, (it) => [Object.keys(it), it.signal.aborted]);
+  app.effect('date', () => new Date());
+  app.effect('any', () => Promise.any([new Error('bug'), new Refused('no')].map((it) => Promise.reject(it))));
   app.run();`;
 const OPTIONS = { timeout: 60_000 };
 
@@ -40,6 +43,7 @@ function start(t) {
   const send = (request) => child.stdin.write(`${JSON.stringify(request)}\n`);
   return {
     child,
+    project,
     send,
     begin: (id, name, data = {}, timeout_ms = 2 ** 40) =>
       send({
@@ -104,6 +108,56 @@ test('timeout aborts the signal, and the answer waits for the end', OPTIONS, asy
       { id: 3, result: '1' },
     ],
   );
+});
+
+const request = (op, name, more) => ({
+  op,
+  effect: { id: '1', name, time_ms: 0, data: {} },
+  attempt: 1,
+  level: 13,
+  ...more,
+});
+
+test('stop file aborts the signal of its own attempt', OPTIONS, async (t) => {
+  const { project, send, answer } = start(t);
+  for (const op of ['perform', 'begin']) {
+    const stopFile = (name) => ({ stop_file: join(project.root, name) });
+    send(request('begin', 'ignore', { id: 1, ...stopFile('other') }));
+    send(request(op, 'obey', { id: 2, ...stopFile(op) }));
+    send({ op: 'inspect', id: 3, kind: 'effect', name: 'obey', args: {} });
+    assert.deepEqual(await answer(), { id: 3 }, 'so both attempts have begun');
+    project.write({ [op]: '' });
+    const refused = 'the workflow no longer waits for obey';
+    assert.deepEqual(await answer(), { id: 2, result: { refused } });
+    send(request('begin', 'release', { id: 4 }));
+    const answers = [await answer(), await answer()];
+    assert.equal(answers.find(({ id }) => id === 1).result, 'false');
+  }
+});
+
+test('result that cannot be stored does not give the effect up', OPTIONS, async (t) => {
+  const { send, answer } = start(t);
+  send(request('perform', 'date'));
+  const { error, kind, result } = await answer();
+  assert.deepEqual([kind, result], ['result', undefined]);
+  assert.match(error, /JSON has no Date/);
+  send(request('perform', 'date', { level: 12 }));
+  assert.match((await answer()).result.refused, /^done, but/);
+});
+
+test('refusal inside an AggregateError gives the effect up', OPTIONS, async (t) => {
+  const { child, send, answer } = start(t);
+  send(request('perform', 'any'));
+  assert.deepEqual(await answer(), { result: { refused: 'no' } });
+  assert.match(`${await once(child.stderr, 'data')}`, /Error: bug/);
+  send(request('perform', 'any', { level: 12 }));
+  assert.match((await answer()).error, /AggregateError/);
+});
+
+test('forgotten promise does not end the process of one effect', OPTIONS, async (t) => {
+  const { send, answer } = start(t);
+  send(request('perform', 'forget'));
+  assert.deepEqual(await answer(), { result: 'null' });
 });
 
 test('process ends with its input, although an effect waits', OPTIONS, async (t) => {

@@ -1,9 +1,11 @@
 // What becomes of an exception in a command: in its answer, and in the log.
 
 const assert = require('node:assert/strict');
+const { spawn } = require('node:child_process');
+const { createInterface } = require('node:readline');
 const { test } = require('node:test');
 const { App, Refused } = require('outrigger');
-const { Project } = require('./project.js');
+const { Project, until } = require('./project.js');
 
 const { Tracebacks, tracebackOf } = require(
   require.resolve('outrigger').replace(/index.js$/, 'tracebacks.js'),
@@ -65,6 +67,68 @@ test('traceback has the frames and causes of the program, and not those that cal
       JSON.parse(it).traceback,
       RegExp(`^Error: outer${frames}\nCaused by: RangeError: inner${frames}$`),
     );
+});
+
+test('what outlives its function is logged, and reaches no other function', async (t) => {
+  const project = new Project(t);
+  project.install('.');
+  project.write({
+    'main.js': `const app = new (require('outrigger').App)('test', { migrations: {} });
+      const late = async (name) => { await null; throw new Error('late in ' + name); };
+      app.command('command', () => void late('command'));
+      app.query('query', () => void Promise.reject(new Error('late in query')));
+      app.timer('timer', (tx) => void Promise.resolve().then(() => tx.sql('DELETE FROM t')));
+      app.command('callback', (tx) => void setTimeout(() => tx.sql('DELETE FROM t')));
+      app.workflow('workflow', function* () { Promise.reject(new Error('late in workflow')); });
+      app.command('returned', () => Promise.reject(new Error('late in returned')));
+      app.command('sound', () => 7);
+      app.run();`,
+  });
+  const child = spawn(process.execPath, ['main.js'], { cwd: project.root });
+  t.after(() => child.kill());
+  let log = '';
+  child.stderr.on('data', (it) => (log += it));
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  async function run(kind, name) {
+    const request = { op: 'run', kind, name, args: {}, level: 13, workflow: { waits: [] } };
+    child.stdin.write(`${JSON.stringify(request)}\n`);
+    return JSON.parse((await lines.next()).value);
+  }
+  for (const name of ['command', 'query', 'timer', 'callback', 'workflow', 'returned']) {
+    const kind = ['callback', 'returned'].includes(name) ? 'command' : name;
+    assert.ok((name === 'returned' ? 'error' : 'value') in (await run(kind, name)), name);
+    const stack = RegExp(`(late in ${name}|${name} has ended.*)(\n    at .*)*main\\.js:\\d`);
+    await until(`the stack of ${name}`, () => stack.test(log));
+    assert.deepEqual(await run('command', 'sound'), { id: 0, value: 7 });
+  }
+});
+
+test('traceback names the source of a compiled module, until that module changes', async (t) => {
+  const project = new Project(t);
+  project.install('.');
+  // The third line of the module comes from line 21 of the source.
+  const map = JSON.stringify({ version: 3, sources: ['../app.ts'], mappings: ';;AAoBA' });
+  const module = (link) => `import { App } from 'outrigger'; import fs from 'node:fs';
+    const app = new App('test', { migrations: {} });
+    app.command('book', () => null.seat);
+    if (process.argv[2]) fs.appendFileSync(process.argv[1], '\\n');
+    app.run();\n//# sourceMappingURL=${link}\n`;
+  project.write({
+    request: `${JSON.stringify({ op: 'run', kind: 'command', name: 'book', args: {} })}\n`,
+    'dist/inline.mjs': module(`data:application/json;base64,${btoa(map)}`),
+    'dist/linked.mjs': module('linked.map'),
+    'dist/linked.map': map,
+    'dist/missing.mjs': module('missing.map'),
+  });
+  for (const [words, place] of [
+    ['inline.mjs', '/app.ts:21:1'],
+    ['linked.mjs', '/app.ts:21:1'],
+    ['missing.mjs', '/dist/missing.mjs:3:'],
+    ['inline.mjs edit', '/dist/inline.mjs:3:'],
+  ]) {
+    const { traceback } = JSON.parse(await project.sh(`node dist/${words} <request`));
+    assert.ok(traceback.includes(project.root + place), traceback);
+  }
 });
 
 test('odd exception has a traceback of limited size', () => {

@@ -47,7 +47,7 @@ const note = app.command('note', { args: noteArgs }, (tx, { text, end }) => {
   if (end === 'bind_nan') tx.sql('SELECT ?', Number.NaN);
   if (end === 'bind_half_a_pair') tx.sql('SELECT ?', '\ud83d');
   if (end === 'plan_wrongly') tx.after(0, note, { text: 7 });
-  if (end === 'plan_too_much') tx.after(0, note, { text: 'a'.repeat(70_000) });
+  if (end === 'plan_too_much') tx.after(0, note, { text: 'a'.repeat(270_000) });
   if (end === 'catch') {
     try {
       add(tx, text);

@@ -37,6 +37,9 @@ const app = new App('types', { migrations: 'migrations', refusals: [Taken] });
 new App('named', { migrations: 'migrations', refusals: { Taken }, times: 'sqlite' });
 // @ts-expect-error
 new App('named', { migrations: 'migrations', times: 'iso' });
+new App('named', { migrations: 'migrations', edition: 2027 });
+// @ts-expect-error
+new App('named', { migrations: 'migrations', edition: 2026 });
 const [client, box] = [new AppClient(), new Sandbox(app)];
 
 const seatsOf = app.query('seats_of', (_db, { guest }: { guest: string }) => [guest.length]);
@@ -200,6 +203,7 @@ const order = app.workflow('order', function* (flow, { seat }: { seat: string })
   if (position === 0) is<string>()(result.by);
   else is<null>()(result);
   is<number>()((yield* flow.first(...[1, 2].map((ms) => flow.sleep(ms))))[0]);
+  flow.endCompensation();
   if (flow.changed('more')) yield* flow.again({ seat });
   // @ts-expect-error
   yield* flow.again({ seat: 7 });

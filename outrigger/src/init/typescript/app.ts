@@ -2,7 +2,7 @@
 
 import { App, isMain, Refused } from 'outrigger';
 
-export const app = new App('my-app', { migrations: 'migrations', times: 'sqlite' });
+export const app = new App('my-app', { migrations: 'migrations', edition: 2027 });
 
 type Note = { id: number; text: string };
 
