@@ -130,7 +130,7 @@ def write_result(function: Function, result: Any, rules: Values, is_shown: bool 
         return function.write_result(result)
     carrier = _for_result(function)
     try:
-        found = _choose(carrier, {"result": result}, rules, as_released)
+        found = _choose(carrier, {"result": result if rules.is_strict else function.as_result(result)}, rules, as_released)
     except msgspec.ValidationError as error:
         raise TypeError(f"the result of {function.name} is not of its type: {error}") from None
     if is_shown and not isinstance(found, bytes):
@@ -201,7 +201,7 @@ def _choose(function: Function, sent: dict[str, Any], rules: Values,
     if not (is_needed or found.losses):
         return json
     chosen: bytes | _Draft = json
-    with contextlib.suppress(*_FAILURES):
+    with contextlib.suppress(Exception):  # The bytes of earlier releases are still there.
         draft = _draft(function, sent, False)
         # A dict in place of a model has the aliases as its keys.
         if ((is_needed or len(draft.losses) < len(found.losses)) and len(draft.json(True)) <= MAX_BYTES

@@ -38,7 +38,10 @@ class Differences:
     def add(self, name: str, sent: Any, read: Any, has_validators: bool = False) -> None:
         """`has_validators`: the declared type may change a plain value on purpose, and no fix must undo that."""
         self._has_validators = has_validators
-        self._compare(sent, read, (name,), not has_validators)
+        try:
+            self._compare(sent, read, (name,), not has_validators)
+        except Exception as error:  # noqa: BLE001 (A class can raise anything, and an object can contain itself.)
+            self._lose((name,), f"cannot be compared with its copy ({type(error).__name__}). Send it in a simpler type")
 
     def _compare(self, sent: Any, read: Any, path: Path, may_fix: bool) -> None:
         kind = type(sent)

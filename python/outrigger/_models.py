@@ -61,13 +61,18 @@ class Modelled:
                 return read
         return value
 
-    def write_result(self, value: Any) -> bytes:
-        """As in FastAPI, any object with the attributes will do, and only the declared ones are written."""
-        import pydantic_core
-
+    def as_result(self, value: Any) -> Any:
+        """As in FastAPI, any object with the attributes will do."""
         _load(value)
         with as_msgspec(self._place):
-            value = self._adapter.validate_python(value, from_attributes=True, by_name=True)
+            return self._adapter.validate_python(value, from_attributes=True, by_name=True)
+
+    def write_result(self, value: Any) -> bytes:
+        """Only the declared fields are written."""
+        import pydantic_core
+
+        value = self.as_result(value)
+        with as_msgspec(self._place):
             try:
                 return bytes(self._adapter.dump_json(value, by_alias=True, warnings="error"))
             except pydantic_core.PydanticSerializationError:

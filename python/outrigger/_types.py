@@ -166,6 +166,10 @@ class Function:
                 args[name] = self._constrained[name](args[name], name)
         return args
 
+    def as_result(self, result: Any) -> Any:
+        """Returns the declared model for a dict or a row of an ORM."""
+        return self._result_model.as_result(result) if self._result_model else result
+
     def write_result(self, result: Any, is_exact: bool = True) -> bytes:
         """`is_exact`: with the fields of the declared type, and no others."""
         try:
