@@ -107,12 +107,12 @@ class Defaults {
   }
 }
 
-/** Groups paths by their last key, so that all items of a list are tried together. @param {Iterable<Path>} paths */
+/** Groups the paths that differ only in positions, so that all items of a list are tried together. @param {Iterable<Path>} paths */
 function byName(paths) {
   /** @type {Map<string, Path[]>} */
   const groups = new Map();
   for (const path of paths) {
-    const name = `${path.length} ${path.at(-1)}`;
+    const name = JSON.stringify(path.map((key) => (/^\d+$/.test(key) ? 0 : key)));
     if (!groups.has(name) && groups.size < MAX_NAMES) groups.set(name, []);
     groups.get(name)?.push(path);
   }

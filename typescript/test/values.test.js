@@ -47,6 +47,12 @@ test('only defaults are stored beside the input, and only from level 13 on', () 
   const args = ({ cents, unit = 'kg' }) => ({ euros: cents / 100, unit });
   assert.deepEqual(stored(args, { cents: 1 }), { cents: 1, unit: 'kg' });
   assert.deepEqual(stored(args, { cents: 1 }, { level: 12 }), { cents: 1 });
+  const five = z.number.default(() => 5);
+  const twins = z.object({
+    a: z.object({ n: five }),
+    b: z.object({ n: five.transform((it) => -it) }),
+  });
+  assert.deepEqual(stored(twins, { a: {}, b: {} }), { a: { n: 5 }, b: {} });
   const at = z.object({ at: z.coercedDate.default(() => new Date(0)) });
   assert.deepEqual(stored(at, {}), { at: '1970-01-01T00:00:00.000Z' });
 });
