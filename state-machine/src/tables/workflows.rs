@@ -64,7 +64,7 @@ pub(super) fn begin(Tables { sql, cluster, proofs, .. }: &Tables) -> Result<()> 
         journal.writes.adds_workflows = true;
     }
     let facts = params![format!("{cluster:032x}"), proofs.version.map(|it| it.to_string())];
-    sql.change("INSERT INTO outrigger_facts VALUES (?, ?)", facts).map(drop)
+    sql.change("INSERT INTO outrigger_facts (origin, version) VALUES (?, ?)", facts).map(drop)
 }
 
 pub(super) fn add_tables(sql: &Sql) -> Result<()> {
