@@ -239,7 +239,7 @@ def test_level_13_takes_what_level_12_took_and_keeps_the_bytes_of_what_arrived_e
         try:
             function = _carrier.carrier_of(name, drawn.kind, "step", "value")
             old = _carrier.write_args(function, (value,), {}, Values())
-        except (TypeError, ValueError, Refused):
+        except (TypeError, ValueError, Refused, msgspec.ValidationError):
             continue
         new = _carrier.write_args(function, (value,), {}, Values(is_whole=True))
         assert _carrier.has_args(function, (value,), {}, old), name

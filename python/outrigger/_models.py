@@ -53,7 +53,7 @@ class Modelled:
     def convert_stored(self, value: Any) -> Any:
         """For the JSON of a column. We write the names of the fields, but SQL may have written their aliases."""
         text = msgspec.json.encode(value)
-        with contextlib.suppress(ValueError):
+        with contextlib.suppress(TypeError, ValueError, msgspec.ValidationError):
             read = self.read(text, by_name=True)
             others = _keys(value) - _keys(json.loads(self.write_whole(read)))
             if not any(it in others for kind in Survey(self._kind).records for name in kind.__pydantic_fields__

@@ -79,7 +79,7 @@ class Values:
         text = encode(msgspec.to_builtins([value], enc_hook=as_stored_whole)).decode()
         try:
             [([read],)] = self.from_rows(GenericAlias(tuple, GenericAlias(list, kind)), ["value"], [(text,)])
-        except ValueError as error:
+        except (ValueError, msgspec.ValidationError) as error:
             raise TypeError(f"a {kind.__name__} could not be read from its JSON column: {error}") from None
         found.add(kind.__name__, value, read)
         if found.losses:
@@ -237,7 +237,7 @@ def _before_pydantic(kind: Any, column: str) -> Callable[[Any], Any] | None:
     def with_base64(value: Any) -> Any:
         try:
             return msgspec.convert(value, kind, strict=False)
-        except (TypeError, ValueError):
+        except (TypeError, msgspec.ValidationError):
             return value
 
     if (found := Survey(kind)).records and (model := Modelled(kind, column)).is_ambiguous:
