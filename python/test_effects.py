@@ -198,3 +198,9 @@ def test_each_end_of_an_effect_is_its_own(worker: Worker) -> None:
     ]:
         worker.send(begin(1, name, code=code))
         assert worker.receive() == {"id": 1, **answer, **({"traceback": ANY} if "error" in answer else {})}
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="Python 3.10 has no groups of exceptions")
+def test_refusal_inside_a_task_group_gives_the_effect_up(worker: Worker) -> None:
+    worker.send(begin(1, "do_async", code="throw(ExceptionGroup('', [OSError(), ExceptionGroup('', [Refused('no money')])]))"))
+    assert worker.receive() == {"id": 1, "result": {"refused": "no money"}}

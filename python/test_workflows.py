@@ -73,9 +73,9 @@ def check_fraud(effect: Effect, order: int) -> None: ...
 def ask_for_review(effect: Effect, order: int) -> None: ...
 
 
-def version(body: str, more: str = "", decorator: str = "@app.workflow") -> Any:
+def version(body: str, more: str = "", decorator: str = "@app.workflow", edition: Any = None) -> Any:
     """Returns the names of a program whose workflow `checkout` has this body."""
-    app = App("shop", MIGRATIONS, times="sqlite")
+    app = App("shop", MIGRATIONS, times="sqlite", edition=edition)
     names: dict[str, Any] = {**vars(outrigger), **globals(), "app": app}
     if "def reserve" not in more:
         app.command(reserve)
@@ -99,8 +99,8 @@ class Shop(Sandbox):
         self.do(f"tx.start(checkout, {order}, id='w')")
         return self
 
-    def change(self, body: str, more: str = "") -> None:
-        self.upgrade(version(body, more)["app"])
+    def change(self, body: str, more: str = "", edition: int | None = None) -> None:
+        self.upgrade(version(body, more, edition=edition)["app"])
 
     @property
     def done(self) -> list[str]:
@@ -120,8 +120,8 @@ class Shop(Sandbox):
 def shop_with() -> Iterator[Any]:
     shops: list[Shop] = []
 
-    def open_shop(*program: str) -> Shop:
-        shops.append(Shop(version(*program)["app"]))
+    def open_shop(*program: str, edition: int | None = None) -> Shop:
+        shops.append(Shop(version(*program, edition=edition)["app"]))
         return shops[-1]
 
     yield open_shop

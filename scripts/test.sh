@@ -274,6 +274,7 @@ short_scenarios() {
   stage effects scenario effects 600
   stage data scenario data 12
   stage workflows scenario_of_the_shop workflows 300 15 --upgrades 1
+  stage long-workflow scenario_of_the_shop long_workflow --steps 60 --kills 1 --most-wait-s 10
   stage proof scenario_of_the_shop proof 500
   stage live scenario_of_the_shop live 0 --names 1000
   stage containers containers
@@ -308,7 +309,7 @@ long_form() { # STAGE
     archive) scenario archive 2 --seconds 3 ;;
     shop) scenario_of_the_shop shop 120 && invoices 16 && scenario_of_the_shop shop 0 --upgrades 1 --moments 5 --from 9c647e73 ;;
     tpcc) "$python" scripts/bench/tpcc.py --kill-leaders --warehouses 1 --scale 0.1 --seconds 120 --outrigger "$bin/outrigger" ;;
-    workflows) scenario_of_the_shop workflows 10000 600 && scenario_of_the_shop proof 100000 ;;
+    workflows) scenario_of_the_shop workflows 10000 600 && scenario_of_the_shop long_workflow && scenario_of_the_shop proof 100000 ;;
     live) scenario_of_the_shop live 180 --changes 1000 ;;
     tables-damage) scenario tables_damage 10 ;;
     data) scenario data 200 ;;

@@ -57,7 +57,7 @@ import time
 from datetime import timedelta
 from outrigger import App, Effect, Flow, Reader, Refused, Transaction
 
-app = App("ailing", migrations={"1": "CREATE TABLE ailments (id INTEGER)"}, times="sqlite")
+app = App("ailing", migrations={"1": "CREATE TABLE ailments (id INTEGER)"}, edition=2027)
 
 @app.command
 def ail(tx: Transaction) -> None:

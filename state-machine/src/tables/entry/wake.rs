@@ -195,11 +195,11 @@ impl<M: Manner> Step<'_, M> {
             }
             Next::Again(args) => self.agent().begin_again(workflow, &args)?,
             // A command that fails is not in the journal, so that the next version may call another one.
-            Next::Wait(wait)
-                if let Some(call) = wait.only_call().filter(|_| !workflow.must_cancel(&wait)) =>
+            Next::Wait(ref wait)
+                if let Some(call) = wait.only_call().filter(|_| !workflow.must_cancel(wait)) =>
             {
                 match self.call(workflow, number, &call.name, call.args())? {
-                    Ok(outcome) => self.agent().add_call(workflow, (&wait, call), &outcome)?,
+                    Ok(outcome) => self.agent().add_call(workflow, (wait, call), &outcome)?,
                     Err(halt) => return Ok(Some(halt)),
                 }
             }

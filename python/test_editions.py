@@ -1,0 +1,97 @@
+"""What `edition=2027` changes, and how a program moves to it. Needs `outrigger` on the path."""
+
+import re
+import subprocess
+from datetime import datetime, timezone
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+
+import pytest
+from test_clients import dev
+from test_workflows import DAY, shop_with
+
+from outrigger import App, FloatWarning, Sandbox, Transaction
+
+__all__ = ["shop_with"]
+
+MANUAL = (Path(__file__).resolve().parents[1] / "docs/editions.md").read_text()
+(CONVERSION,) = re.findall(r"```sql\n(.*?)```", MANUAL, re.DOTALL)
+BILLS = "CREATE TABLE bills (total TEXT COLLATE decimal, at TEXT)"
+NOON = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)
+OLD_LOOP = "for round in range(4):\n await flow.call(note, 'old')\n await flow.sleep(DAY)\n await flow.call(note, 'old end')"
+NEW_LOOP = """
+def is_new():
+    return flow.changed('v2')
+for round in range(4):
+    await flow.call(note, 'new' if is_new() else 'old')
+    await flow.sleep(DAY)
+    await flow.call(note, 'new end' if is_new() else 'old end')"""
+
+
+def bill(tx: Transaction, at: datetime) -> None:
+    tx.sql("INSERT INTO bills VALUES ('1.10', ?)", at)
+
+
+def double(tx: Transaction) -> None:
+    tx.sql("UPDATE bills SET total = total * ?", Decimal(2))
+
+
+def billing(*migrations: str, **options: Any) -> App:
+    app = App("bills", {str(number): it for number, it in enumerate([BILLS, *migrations], 1)}, **options)
+    app.command(bill)
+    app.command(double)
+    return app
+
+
+@pytest.mark.parametrize("options", [{"edition": 2026}, {"edition": "2027"}, {"edition": 2027, "times": "rfc3339"}])
+def test_unknown_edition_or_another_form_of_times_is_refused(options: dict[str, Any]) -> None:
+    with pytest.raises(ValueError, match="the edition 2027"):
+        billing(**options)
+
+
+@pytest.mark.parametrize("at", [NOON, NOON.replace(tzinfo=None), NOON.replace(microsecond=7), NOON.replace(tzinfo=None, microsecond=7000)])
+def test_edition_is_refused_over_old_times_until_they_are_converted(at: datetime) -> None:
+    with Sandbox(billing(times="rfc3339")) as bills:
+        bills.call(bill, at)
+        with pytest.raises(RuntimeError, match=r"needs a migration that converts .* bills\.at$"):
+            bills.upgrade(billing(edition=2027))
+        bills.call(bill, at)
+        bills.upgrade(billing(CONVERSION, edition=2027))
+        bills.call(bill, at)
+        assert bills.sql("SELECT count(*), count(DISTINCT at) FROM bills") == [(3, 1)]
+
+
+def test_upgrade_of_a_cluster_names_the_columns_with_old_times(tmp_path: Path) -> None:
+    def upgrade(migrations: dict[str, str], option: str = "edition=2027") -> "subprocess.CompletedProcess[str]":
+        program.write_text(f"from outrigger import App\nApp('bills', {migrations!r}, {option}).run()")
+        return subprocess.run(["outrigger", "upgrade", f"--data={tmp_path / 'data'}"], capture_output=True, text=True, check=False)
+
+    (program := tmp_path / "app/bills.py").parent.mkdir()
+    first = {"1": f"{BILLS}; INSERT INTO bills VALUES ('1', '2026-01-01 12:00:00.000000Z')"}
+    program.write_text(f"from outrigger import App\nApp('bills', {first!r}, times='rfc3339').run()")
+    with dev(tmp_path, program):
+        refused = upgrade(first)
+        assert refused.returncode and "bills.at" in refused.stdout + refused.stderr
+        assert upgrade({**first, "2": CONVERSION}).returncode == 0
+
+
+def test_float_arithmetic_is_an_error_each_time_and_only_with_the_edition() -> None:
+    with Sandbox(billing(times="sqlite")) as bills:
+        with pytest.warns(FloatWarning):
+            bills.call(double)
+        bills.upgrade(billing(edition=2027))
+        for _ in range(2):
+            with pytest.raises(TypeError, match="decimal_mul"):
+                bills.call(double)
+
+
+@pytest.mark.parametrize(("edition", "later"), [(2027, ["new", "new end"]), (None, ["old", "old end"])])
+def test_loop_that_has_begun_takes_the_new_path_with_its_next_round(shop_with: Any, edition: int | None, later: list[str]) -> None:
+    shop = shop_with(OLD_LOOP).start()
+    shop.advance(DAY)
+    shop.change(NEW_LOOP, edition=edition)
+    shop.advance(DAY)
+    shop.change(NEW_LOOP)  # The journal decides, also if the program gives the edition up.
+    shop.advance(2 * DAY)
+    assert (shop.done, shop.end) == (["old", "old end"] * 2 + later * 2, ("done", None))
