@@ -18,9 +18,10 @@ use protocol::machine::tables::Refusal;
 use serde_json::json;
 
 use super::edits::{place_of, statements_of};
-use super::guard::Mode;
+use super::guard::{Mode, denial_of_joins};
 use super::room::free_bytes;
 use super::run::{End, QUERY_LIMIT, too_slow};
+use super::secret::Secret;
 use super::sql::{Failure, Sql, is_damage, rejected};
 use super::{Database, FILE, advice, values};
 use crate::mutex::locked;
@@ -111,6 +112,7 @@ impl Writer {
         let _copying = Arc::clone(&self.database.copying);
         let read = self.database.connect(None).map_err(Failure::Machine).and_then(|sql| {
             sql.guard().time_ms = time_ms;
+            sql.guard().secret = Some(Secret::default());
             sql.order("BEGIN").map_err(Failure::Machine)?;
             let all = statements_of(script).map_err(rejected)?;
             all.iter().try_for_each(|statement| match self.write_rows(&sql, statement) {
@@ -144,6 +146,7 @@ impl Writer {
     fn write_rows(&mut self, sql: &Sql, text: &str) -> Result<(), Failure> {
         let set_time = || sql.guard().deadline = Some(Instant::now() + QUERY_LIMIT);
         set_time();
+        denial_of_joins(Mode::Operator, text).map_or(Ok(()), |why| Err(rejected(why)))?;
         let mut statement = sql.guarded(Mode::Operator, |_| sql.db.prepare(text))?;
         if !statement.readonly() && statement.is_explain() == 0 {
             return Err(rejected("this statement writes. An admin can allow that with --write"));

@@ -3,6 +3,7 @@
 //! This file has the rules of all levels. From level 10 on, and for all queries, those of [`ordinary`] come first.
 
 mod ordinary;
+mod searching;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -13,7 +14,9 @@ use protocol::level::Level;
 use rusqlite::hooks::AuthAction;
 
 use self::ordinary::Verdict;
+use self::searching::Searching;
 use super::secret::Secret;
+use super::tokens::code;
 
 /// Begins the names of the node's tables.
 pub(super) const RESERVED: &str = "outrigger_";
@@ -73,6 +76,9 @@ pub(super) struct Guard {
     pub(super) is_of_rows: bool,
     /// The virtual tables, in lower case.
     pub(super) searches: BTreeSet<String>,
+    /// The names of those that earlier migrations have made.
+    pub(super) triggers: BTreeSet<String>,
+    searching: Searching,
     pub(super) phase: Phase,
 }
 
@@ -89,12 +95,21 @@ pub(super) enum Phase {
 
 impl Guard {
     /// Call it for each action that SQLite prepares, also for those of triggers and foreign keys.
-    pub(super) fn note(&mut self, action: &AuthAction<'_>) {
+    /// `place` is the trigger or the view that has the action.
+    pub(super) fn note(&mut self, action: &AuthAction<'_>, place: Option<&str>) {
+        if self.phase == Phase::Unseen {
+            self.searching = Searching::default();
+        }
+        // FTS5 prepares its own statements only while another one runs.
+        let is_of_program = matches!(self.phase, Phase::Unseen | Phase::Preparing(_));
+        if is_of_program {
+            self.note_searching(action, place);
+        }
         if let AuthAction::Insert { table_name }
         | AuthAction::Update { table_name, .. }
         | AuthAction::Delete { table_name } = *action
             && self.mode == Mode::Command
-            && self.part_of_search(table_name).is_none()
+            && (is_of_program || self.part_of_search(table_name).is_none())
         {
             self.touched.insert(table_name.to_owned());
         }
@@ -115,7 +130,7 @@ impl Guard {
         let Phase::Preparing(reason) = std::mem::replace(&mut self.phase, next) else {
             return None;
         };
-        reason.filter(|_| can_write)
+        reason.or_else(|| self.searching.denial()).filter(|_| can_write)
     }
 
     /// Returns why an action is not allowed.
@@ -157,6 +172,15 @@ pub(super) fn is_reserved(name: &str) -> bool {
     begins(name, RESERVED)
 }
 
+/// SQLite does not tell the guard about the columns that `USING` and `NATURAL` compare, so the words of a statement decide.
+pub(super) fn denial_of_joins(mode: Mode, text: &str) -> Option<&'static str> {
+    let hides_columns = mode == Mode::Operator
+        && code(text).any(|it| it.is(&["USING", "NATURAL"]))
+        && code(text).any(|it| it.unquoted().trim().eq_ignore_ascii_case(KEYS));
+    hides_columns.then_some(JOINED_ANSWERS)
+}
+
+const KEYS: &str = "outrigger_keys";
 pub(super) const NEEDS_LEVEL: &str =
     "this SQL needs level 10: upgrade all nodes, and release the level if you hold it";
 const TRANSACTION: &str = "BEGIN, COMMIT, ROLLBACK and SAVEPOINT are not allowed: the node runs each \
@@ -168,6 +192,7 @@ const SCHEMA: &str = "only a migration may change the schema";
 pub(super) const OWN: &str = "names that begin with outrigger_ belong to the node";
 const OF_PROGRAM: &str = "a statement of the node must not use the tables of the program";
 const ANSWERS: &str = "the answers in outrigger_keys can be secret. An admin reads them with `outrigger log --results`";
+const JOINED_ANSWERS: &str = "the answers in outrigger_keys can be secret, so join that table with ON, and not with USING or NATURAL";
 const READ_ONLY: &str = "a query cannot write; use a command";
 const OF_CONNECTION: &str =
     "changes(), total_changes() and last_insert_rowid() are not allowed; use RETURNING";
@@ -245,7 +270,7 @@ fn of_read(mode: Mode, table: &str, column: &str) -> Option<&'static str> {
         ["dbstat", "sqlite_dbpage", "sqlite_stmt"].iter().any(|it| table.eq_ignore_ascii_case(it));
     let is_page = mode == Mode::Command && begins(table, "sqlite_") && column == "rootpage";
     match mode {
-        Mode::Operator => (table == "outrigger_keys" && column == "result").then_some(ANSWERS),
+        Mode::Operator => (table == KEYS && column == "result").then_some(ANSWERS),
         _ if is_of_file || is_page => Some(OF_COPY),
         Mode::Bookkeeping => (!begins(table, RESERVED)).then_some(OF_PROGRAM),
         Mode::Node | Mode::Command | Mode::Query | Mode::Migration => {

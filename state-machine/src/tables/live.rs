@@ -64,13 +64,20 @@ fn words_of(sql: &str) -> impl Iterator<Item = String> {
     words.map(|it| it.unquoted().to_ascii_lowercase())
 }
 
+/// Whether a word reads the file or the log, which change with any table, and also with the node's own rows.
+fn tells_of_node(word: &str) -> bool {
+    ["dbstat", "entry_index", "pragma"].contains(&word) || word.starts_with("pragma_")
+}
+
 impl Words {
     pub(super) fn add(&mut self, sql: &str) {
-        self.0.extend(words_of(sql));
+        // SQLite gets it without this white space, some of which it would take for a part of a name.
+        self.0.extend(words_of(sql.trim_end()));
     }
 
-    /// Returns the tables that the query can have read. Call it in the transaction of the query.
-    pub(super) fn tables(self, sql: &Sql) -> rusqlite::Result<Vec<String>> {
+    /// Returns the tables that the query can have read, and whether its answer can change without a write to any of them.
+    /// Call it in the transaction of the query.
+    pub(super) fn tables(self, sql: &Sql) -> rusqlite::Result<(Vec<String>, bool)> {
         // Only views and searches have no page of their own, and only they read other tables.
         let select = "SELECT lower(name), iif(rootpage = 0, sql, '') FROM sqlite_schema WHERE type IN ('table', 'view')";
         let mut unread: BTreeMap<String, String> = sql
@@ -84,7 +91,11 @@ impl Words {
         // No word can be a name that has a quote.
         let odd = unread.keys().filter(|name| name.contains(['"', '\'', '`', '[', ']'])).cloned();
         let (mut words, mut tables) = (self.0.into_iter().chain(odd).collect::<Vec<_>>(), vec![]);
+        let mut is_of_node = false;
         while let Some(word) = words.pop() {
+            if tells_of_node(&word) && !std::mem::replace(&mut is_of_node, true) {
+                words.extend(unread.keys().cloned());
+            }
             let Some(definition) = unread.remove(&word) else { continue };
             words.extend(words_of(&definition));
             // No statement names these when it changes them: the counters of AUTOINCREMENT, and the parts of a search.
@@ -95,6 +106,6 @@ impl Words {
             words.extend(owners.map(|it| it[..it.len() - 1].to_owned()));
             tables.push(word);
         }
-        Ok(tables)
+        Ok((tables, is_of_node))
     }
 }

@@ -15,6 +15,7 @@ mod statements;
 mod tests;
 #[cfg(test)]
 mod tool_tests;
+mod triggers;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -106,7 +107,7 @@ impl Tables {
         let pending = Pending::of(&self.sql, declaration, self.scrutiny.unchecked())?;
         match self.scrutiny {
             Scrutiny::All => refuse_strays(declaration)?,
-            Scrutiny::After(_) => {}
+            Scrutiny::After(_) => refuse_blank(pending.checked)?,
             Scrutiny::ByLevel => warn_of_flaws(&self.sql, declaration)?,
         }
         if self.applied.index == 0 {
@@ -175,6 +176,16 @@ fn running(text: &str, is_whole: bool) -> Cow<'_, str> {
 
 fn refuse_strays(declaration: &Declaration) -> Result<(), MachineError> {
     declaration.strays().first().map_or(Ok(()), |it| Err(MachineError::Program(it.to_string())))
+}
+
+/// A shell makes the file before a generator fills it, and leaves it empty if the generator fails. Once it had run, nobody could fill it.
+fn refuse_blank(new: &[Migration]) -> Result<(), MachineError> {
+    new.iter().find(|it| it.text().is_empty()).map_or(Ok(()), |Migration { name, .. }| {
+        Err(MachineError::Program(format!(
+            "the migration {name} is empty, and could not be edited after it has run. Write its SQL, or remove it. \
+             If it is meant to do nothing, write a comment into it"
+        )))
+    })
 }
 
 /// Returns what would be refused in a new cluster, as far as the files tell.
@@ -343,6 +354,7 @@ impl<'a> Pending<'a> {
         for (place, migration) in self.unchecked.iter().enumerate() {
             run(sql, migration, false, place < self.whole)?;
         }
+        sql.note_triggers()?;
         let before = if self.checked.is_empty() { None } else { Some(with_random_columns(sql)?) };
         for (place, migration) in (self.unchecked.len()..).zip(self.checked) {
             run(sql, migration, true, place < self.whole)?;
@@ -352,6 +364,8 @@ impl<'a> Pending<'a> {
                     "{name} has six or more columns with one name, so SQLite gives them random \
                      names. Name the columns with AS"
                 );
+                return Err(Stop::Other(refusal(&migration.name, &reason)));
+            } else if let Some(reason) = triggers::denial(sql)? {
                 return Err(Stop::Other(refusal(&migration.name, &reason)));
             }
         }

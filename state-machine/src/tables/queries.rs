@@ -201,8 +201,8 @@ fn with_reading(
         failed @ (Ran::Ended(_) | Ran::Slow | Ran::Broken(_)) => return Ok(failed),
     };
     let is_timeless = run.remarks.get().is_some_and(|it| it.is_timeless);
-    let has_read_time = !is_timeless || sql.guard().has_read_time.get();
-    let tables = words.tables(sql)?;
+    let (tables, is_of_node) = words.tables(sql)?;
+    let has_read_time = !is_timeless || is_of_node || sql.guard().has_read_time.get();
     let reading = Reading {
         index: run.index,
         tables,

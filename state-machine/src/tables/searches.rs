@@ -80,12 +80,32 @@ pub(super) fn rebuild(sql: &Sql, searches: &[String]) -> Result<()> {
     searches.iter().try_for_each(|it| order(sql, it, "rebuild"))
 }
 
-/// An index keeps the words of deleted rows until it is written anew. Each search finds the same rows afterwards, so a private copy
-/// may do this alone. Returns whether there are searches.
+/// Whether a search has counted as many rows as its content has. [`fits`] does not notice rows without words, but the ranks depend
+/// on their number. It is the first varint of [the averages record](https://sqlite.org/fts5.html#the_averages_record_format).
+fn counts_its_content(sql: &Sql, search: &str) -> Result<bool> {
+    let (name, data) = (quoted(search), quoted(&format!("{search}_data")));
+    let select =
+        format!("SELECT (SELECT count(*) FROM {name}), (SELECT block FROM {data} WHERE id = 1)");
+    let (rows, averages): (i64, Option<Vec<u8>>) =
+        sql.db.query_one(&select, [], |row| row.try_into())?;
+    let mut counted = 0;
+    for byte in averages.into_iter().flatten() {
+        counted = counted << 7 | i64::from(byte & 127);
+        if byte < 128 {
+            break;
+        }
+    }
+    Ok(counted == rows)
+}
+
+/// An index keeps the words of deleted rows until it is written anew. Each search finds the same rows with the same ranks afterwards,
+/// so a private copy may do this alone. Returns whether there are searches.
 pub(super) fn forget_deleted(sql: &Sql) -> Result<bool> {
     let all = all(sql)?;
     for (name, content) in &all {
-        if *content == Content::Own || *content != Content::None && fits(sql, name)? {
+        if *content == Content::Own
+            || *content != Content::None && fits(sql, name)? && counts_its_content(sql, name)?
+        {
             order(sql, name, "rebuild")?;
         } else {
             merge_all(sql, name)?;

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use protocol::internal::RESULTS_LEVEL;
+use protocol::internal::{EDITIONS_LEVEL, RESULTS_LEVEL};
 use protocol::level::{self, Level};
 use rusqlite::config::DbConfig;
 use rusqlite::hooks::{Action, AuthContext, Authorization};
@@ -122,6 +122,8 @@ pub(super) struct Written {
     pub(super) checksum: Option<u64>,
     /// As it has seen them.
     counters: Counters,
+    /// Its key in [`Touched`].
+    key: u128,
 }
 
 /// Sums up the rows or the error code of a statement, and its number of changes. The log keeps that.
@@ -205,7 +207,7 @@ impl Sql {
         let [first, second, third] = [(); 3].map(|()| Arc::clone(&guard));
         db.authorizer(Some(move |it: AuthContext<'_>| {
             let mut guard = locked(&first);
-            guard.note(&it.action);
+            guard.note(&it.action, it.accessor);
             let denial = guard.denial_of(&it.action);
             guard.denial = guard.denial.or(denial);
             if denial.is_some() { Authorization::Deny } else { Authorization::Allow }
@@ -315,6 +317,10 @@ impl Sql {
         work: impl FnOnce(&Connection) -> rusqlite::Result<T>,
     ) -> Result<T, Failure> {
         self.functions.fit(&self.db, mode, self.level.get()).map_err(Failure::Machine)?;
+        if self.guard().level != self.level.get() {
+            // The guard sees a statement only when it is prepared, and another level has other rules.
+            self.db.flush_prepared_statement_cache();
+        }
         let deadline = {
             let mut guard = self.guard();
             (guard.mode, guard.level, guard.phase) = (mode, self.level.get(), Phase::Unseen);
@@ -393,7 +399,12 @@ impl Sql {
 
     /// Whether AUTOINCREMENT has seen the largest rowid, even in a row that was not inserted.
     pub(super) fn has_counted_all(&self) -> rusqlite::Result<bool> {
-        let select = "SELECT 1 FROM main.sqlite_sequence WHERE seq >= 9223372036854775807";
+        // SQLite reads a text in this table as a number, but a comparison puts it above all numbers.
+        let select = if self.level.get() < EDITIONS_LEVEL {
+            "SELECT 1 FROM main.sqlite_sequence WHERE seq >= 9223372036854775807"
+        } else {
+            "SELECT 1 FROM main.sqlite_sequence WHERE CAST(seq AS INTEGER) = 9223372036854775807"
+        };
         Ok(self.schema.get().counts && self.own(select)?.exists([])?)
     }
 
@@ -420,6 +431,8 @@ impl Sql {
                 || tokens::code(text).filter(|it| it.is(&[";"])).count() > MAX_SEMICOLONS);
         if text.contains('\0') || has_many {
             return Err(rejected("send one statement at a time, and pass text as a value"));
+        } else if let Some(why) = guard::denial_of_joins(mode, text) {
+            return Err(rejected(why));
         } else if is_ordinary
             && mode != Mode::Operator
             && values.is_empty()
@@ -428,7 +441,8 @@ impl Sql {
             return Ok(NO_ROWS.into());
         }
         let mut journal = self.journal.borrow_mut();
-        self.guard().secret = journal.is_some().then(Secret::default);
+        // Only a command that each copy runs must draw numbers that follow from its entry.
+        self.guard().secret = (journal.is_some() || mode != Mode::Command).then(Secret::default);
         let (mut outcome, written) = self.execute(mode, text, &values)?;
         match &mut outcome {
             // It is no part of the checksum, because a copy knows it only where a statement asks for it.
@@ -440,11 +454,13 @@ impl Sql {
             Err(Failure::Rejected { detail, .. }) if is_ordinary => advice::add(detail, text),
             Ok(_) | Err(_) => {}
         }
-        let Some(Written { changes, code, checksum, counters }) = written else { return outcome };
+        let Some(Written { changes, code, checksum, counters, key }) = written else {
+            return outcome;
+        };
         if let Some(journal) = journal.as_mut() {
             if let Some(checksum) = checksum {
                 let touched = self.touched.borrow();
-                journal.note(text, &values, (checksum, counters), &self.guard(), touched.of(text));
+                journal.note(text, &values, (checksum, counters), &self.guard(), touched.of(key));
             }
             return outcome;
         }
@@ -473,17 +489,19 @@ impl Sql {
         let numbered =
             if has_old_rules { Cow::from(text) } else { parameters::by_number(text, values.len()) };
         let (mut can_write, mut has_savepoint, before) = (false, false, self.db.total_changes());
-        let mut changes = 0;
+        let (mut changes, mut is_new) = (0, false);
         // The guard sees a statement only when it is prepared. So each mode has its own in the cache.
+        let prepared = [mode.comment(), &numbered].concat();
         let outcome = self.guarded(mode, |db| {
-            let mut statement = db.prepare_cached(&[mode.comment(), &numbered].concat())?;
+            let mut statement = db.prepare_cached(&prepared)?;
+            is_new = self.guard().phase != Phase::Unseen;
             can_write = !statement.readonly();
             if statement.is_explain() != 0 && is_ordinary {
                 can_write = false;
             } else if statement.is_explain() != 0 && mode == Mode::Command {
                 return Ok(Err(rejected(guard::OF_COPY)));
             }
-            if self.guard().phase != Phase::Unseen {
+            if is_new {
                 advice::warn_of_statement(text);
             }
             let denial = self.guard().begin(can_write);
@@ -505,8 +523,8 @@ impl Sql {
             }
             Ok(rows)
         });
-        let touched = std::mem::take(&mut self.guard().touched);
-        if !self.touched.borrow_mut().note(text, touched) {
+        let (key, touched) = (Touched::key(&prepared), std::mem::take(&mut self.guard().touched));
+        if !self.touched.borrow_mut().note(key, touched, is_new) {
             self.db.flush_prepared_statement_cache();
         }
         let is_undone = has_savepoint && matches!(outcome, Ok(Err(_)));
@@ -534,7 +552,7 @@ impl Sql {
             let all_changes = if self.guard().searches.is_empty() { all_changes } else { changes };
             let checksum =
                 checksum_of(outcome.as_deref().unwrap_or(&code.to_le_bytes()), all_changes);
-            Written { changes, code, checksum: (!is_undone).then_some(checksum), counters }
+            Written { changes, code, checksum: (!is_undone).then_some(checksum), counters, key }
         });
         Ok((outcome, written))
     }
@@ -558,6 +576,12 @@ impl Sql {
         let searches = self
             .texts("SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND rootpage = 0")?;
         self.guard().searches = searches.into_iter().collect();
+        Ok(())
+    }
+
+    pub(super) fn note_triggers(&self) -> rusqlite::Result<()> {
+        let triggers = self.texts("SELECT name FROM sqlite_schema WHERE type = 'trigger'")?;
+        self.guard().triggers = triggers.into_iter().collect();
         Ok(())
     }
 
@@ -585,6 +609,7 @@ impl Sql {
             has_workflows: self.finds_workflows()?,
         });
         self.note_searches()?;
+        self.note_triggers()?;
         self.guard_dates()?;
         if self.schema.get().defers { self.prepare_for_broken_keys() } else { Ok(()) }
     }

@@ -295,25 +295,33 @@ impl Journal {
     }
 }
 
-/// The tables that each statement can change. SQLite tells them only when it prepares the statement.
+/// The tables that each statement can change. SQLite tells them only when it prepares the statement, so the key is
+/// that of the cache of prepared statements.
 #[derive(Default)]
 pub(super) struct Touched(BTreeMap<u128, BTreeSet<String>>);
 
 impl Touched {
+    /// Takes the text that SQLite gets. The cache ignores the white space around it.
+    pub(super) fn key(prepared: &str) -> u128 {
+        xxh3_128(prepared.trim().as_bytes())
+    }
+
+    /// `is_new`: the statement was not in the cache. Otherwise SQLite may have told only a part of its tables.
     /// Returns false if it has forgotten the other statements, so that SQLite must prepare them again.
-    pub(super) fn note(&mut self, sql: &str, tables: BTreeSet<String>) -> bool {
+    pub(super) fn note(&mut self, key: u128, mut tables: BTreeSet<String>, is_new: bool) -> bool {
         if tables.is_empty() {
             return true;
         }
+        tables.extend(self.0.remove(&key).filter(|_| !is_new).into_iter().flatten());
         let has_room = self.0.len() < MAX_KNOWN_STATEMENTS;
         if !has_room {
             self.0.clear();
         }
-        self.0.insert(xxh3_128(sql.as_bytes()), tables);
+        self.0.insert(key, tables);
         has_room
     }
 
-    pub(super) fn of(&self, sql: &str) -> Option<&BTreeSet<String>> {
-        self.0.get(&xxh3_128(sql.as_bytes()))
+    pub(super) fn of(&self, key: u128) -> Option<&BTreeSet<String>> {
+        self.0.get(&key)
     }
 }

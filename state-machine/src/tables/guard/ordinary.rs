@@ -106,7 +106,11 @@ impl Guard {
             | AuthAction::Update { table_name: name, .. }
             | AuthAction::Delete { table_name: name } => {
                 let resets = self.mode == Mode::Command && name == "sqlite_sequence";
-                (resets || name == "sqlite_temp_master" || self.part_of_search(name).is_some())
+                // An ordinary table can have such a name, too.
+                let is_of_reader = matches!(self.mode, Mode::Query | Mode::Operator)
+                    && matches!(self.phase, Phase::Preparing(_));
+                let is_of_search = !is_of_reader && self.part_of_search(name).is_some();
+                (resets || name == "sqlite_temp_master" || is_of_search)
                     .then_some(Verdict::Allowed)?
             }
             AuthAction::Pragma { pragma_name, pragma_value } => {

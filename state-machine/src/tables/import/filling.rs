@@ -127,7 +127,12 @@ fn counter(sql: &Sql, table: &str) -> rusqlite::Result<Option<i64>> {
 }
 
 fn count_to(sql: &Sql, table: &str, count: i64) -> rusqlite::Result<()> {
-    let update = "UPDATE main.sqlite_sequence SET seq = max(seq, ?2) WHERE name = ?1";
+    // A migration can have written the count as a text, which `max` would put above all numbers.
+    let update = if sql.level.get() < protocol::internal::EDITIONS_LEVEL {
+        "UPDATE main.sqlite_sequence SET seq = max(seq, ?2) WHERE name = ?1"
+    } else {
+        "UPDATE main.sqlite_sequence SET seq = max(ifnull(CAST(seq AS INTEGER), 0), ?2) WHERE name = ?1"
+    };
     if sql.db.execute(update, params![table, count])? == 0 {
         sql.db.execute("INSERT INTO main.sqlite_sequence VALUES (?, ?)", params![table, count])?;
     }

@@ -130,16 +130,19 @@ impl Running<'_> {
             let mut batch = Batch::new(db, text);
             while let Some(mut statement) = batch.next()? {
                 if self.is_checked && statement.parameter_count() > 0 && !statement.readonly() {
-                    return Ok(true);
+                    return Ok(Ok(true));
+                }
+                let denial = self.sql.guard().begin(true);
+                if let Some(why) = denial.filter(|_| !statement.readonly()) {
+                    return Ok(Err(rejected(why)));
                 }
                 self.has_begun = true;
-                self.sql.guard().begin(true);
                 // The first step makes all changes.
                 statement.raw_query().next()?;
                 self.changes = if statement.readonly() { 0 } else { self.sql.read_counters(text) };
                 self.done += 1;
             }
-            Ok(false)
-        })
+            Ok(Ok(false))
+        })?
     }
 }

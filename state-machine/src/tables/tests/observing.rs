@@ -15,6 +15,8 @@ const SHOP: &str = "
     CREATE TABLE other (v);
     CREATE VIEW stocked AS SELECT name FROM items JOIN stock USING (id);
     CREATE VIRTUAL TABLE search USING fts5(name, content='items', content_rowid='id');
+    CREATE VIRTUAL TABLE terms USING fts5vocab(search, row);
+    CREATE TABLE terms_data (v);
     CREATE TRIGGER audited AFTER UPDATE ON stock BEGIN INSERT INTO audit VALUES (new.count); END;";
 
 /// Like the library of a program, it says that a query has not read the time.
@@ -71,6 +73,10 @@ fn write_outdates_the_queries_that_can_see_it_and_no_other() {
         (json!("SELECT name FROM search"), json!("UPDATE items SET name = 'mate'"), true),
         (json!("SELECT name FROM search"), json!("UPDATE stock SET count = 4"), false),
         (json!("SELECT * FROM sqlite_sequence"), json!("INSERT INTO items DEFAULT VALUES"), true),
+        // The judge of live queries has found these three.
+        (json!("SELECT * FROM terms_data"), json!("INSERT INTO terms_data VALUES (1)"), true),
+        (json!("SELECT * FROM other\u{a0}"), json!("INSERT INTO other VALUES (1)"), true),
+        (json!("SELECT sum(ncell) FROM dbstat"), json!("INSERT INTO other VALUES (1)"), true),
         (json!({"workflow": "w"}), start.clone(), true),
         (json!({"workflow": "w"}), timer(1_000, &[]), false),
         (json!("SELECT * FROM items"), start, false),
@@ -170,4 +176,33 @@ fn slow_call_names_its_statement_and_plan_without_values() {
     let statement = slow.unwrap().statement.unwrap();
     assert!(statement.sql.ends_with("i < ?) SELECT count(*) FROM n, items WHERE name <> ?"));
     assert!(statement.plan.iter().any(|it| it == "SCAN items"), "{:?}", statement.plan);
+}
+
+/// Found by the judge of live queries.
+#[test]
+fn each_spelling_of_a_cached_statement_names_its_tables() {
+    let [mut leader, _] = shop();
+    for sql in
+        ["VALUES (?1 )", "VALUES (?1 ) ", "VALUES (?1 )\u{a0}", "SELECT ?2 , ?1 ", "SELECT $2, $1"]
+    {
+        let (table, values) =
+            if sql.contains(',') { ("stock", json!([2, 1])) } else { ("other", json!([1])) };
+        let sql = format!("INSERT INTO {table} {sql}");
+        let ran = run(&mut leader, &[json!([{"sql": sql, "values": values}])]);
+        let writes = describe_writes(&ran.runs[0].writes).unwrap();
+        assert_eq!(writes["tables"], json!([table]), "{sql}: {}", running_once::results(&ran)[0]);
+    }
+}
+
+#[test]
+fn query_about_the_file_or_the_log_runs_again_by_the_time() {
+    let [leader, _] = shop();
+    for (query, is_timed) in [
+        ("SELECT entry_index()", true),
+        ("PRAGMA page_count", true),
+        ("SELECT * FROM pragma_foreign_key_check", true),
+        ("SELECT * FROM items", false),
+    ] {
+        assert_eq!(watch(&leader, &Timeless, &json!(query)).has_read_time, is_timed, "{query}");
+    }
 }

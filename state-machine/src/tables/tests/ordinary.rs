@@ -1,6 +1,6 @@
 //! The SQL of level 10. A leader runs each statement, and a copy without a program must get the same tables.
 
-use protocol::internal::RESULTS_LEVEL;
+use protocol::internal::{RESULTS_LEVEL, WORKFLOWS_LEVEL};
 
 use super::running_once::{commit, commit_on_all, copy, results, run};
 use super::*;
@@ -393,6 +393,159 @@ fn search_that_does_not_fit_its_content_is_an_error_of_the_statement() {
     );
 }
 
+/// As an operator, because a copy has no program.
+fn read(node: &Node, sql: &str) -> String {
+    node.query(&format!("outrigger.sql {}", json!({"sql": sql})))
+}
+
+/// The same in the way of `outrigger sql`.
+fn read_by_cursor(node: &Node, sql: &str) -> String {
+    node.query(&format!("outrigger.sql {}", json!({"sql": sql, "cursor": "c", "page": 0})))
+}
+
+/// Found from outside: all clusters gave the same numbers.
+#[test]
+fn reads_draw_new_random_numbers() {
+    let mut pair = Pair::new("");
+    pair.run(&[]);
+    let as_query = |node: &Node, sql: &str| node.query(&call(json!([sql])));
+    for way in [read, read_by_cursor, as_query] {
+        for sql in ["SELECT random()", "SELECT hex(randomblob(8))"] {
+            assert_ne!(way(&pair.leader, sql), way(&pair.leader, sql));
+        }
+    }
+}
+
+/// Found from outside: the rows of such a join told whether an answer has a given value.
+#[test]
+fn no_join_compares_the_stored_answers() {
+    let mut pair = Pair::new("");
+    pair.run(&[]);
+    for way in [read, read_by_cursor] {
+        for (from, is_refused) in [
+            ("(SELECT 1 AS result) JOIN outrigger_keys USING (result)", true),
+            ("(SELECT 1 AS result) natural JOIN main.'Outrigger_Keys'", true),
+            ("(SELECT 1 AS result) NATURAL JOIN outrigger_keys\u{a0}", true),
+            ("(SELECT 1 AS r) JOIN outrigger_keys ON r = result", true),
+            ("(SELECT 1 AS k) JOIN outrigger_keys ON k = key", false),
+            ("t JOIN t AS u USING (id)", false),
+        ] {
+            let told = way(&pair.leader, &format!("SELECT count(*) FROM {from}"));
+            assert_eq!(told.contains("can be secret"), is_refused, "{from}: {told}");
+        }
+    }
+}
+
+/// Found by review: the guard took this table for a part of the virtual table `terms`.
+#[test]
+fn reader_cannot_write_a_table_that_is_named_like_a_part_of_a_search() {
+    let mut pair = Pair::new(&format!("{SEARCH} CREATE TABLE terms_data (v)"));
+    pair.run(&[]);
+    let insert = "INSERT INTO terms_data VALUES (1)";
+    assert!(pair.leader.query(&call(json!([insert]))).contains("a query cannot write"));
+    assert!(read(&pair.leader, insert).contains("--write"));
+}
+
+/// Found from outside: no table took a row.
+#[test]
+fn first_id_in_quotes_is_a_number_from_level_13_on() {
+    let counted = "CREATE TABLE a (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO sqlite_sequence VALUES ('a', '1000')";
+    let (mut pair, other) = (Pair::at(WORKFLOWS_LEVEL, counted), "INSERT INTO t (v) VALUES (1)");
+    assert!(pair.run(&[other]).contains("rowid"));
+    pair.leader.tables.note_level(level::KNOWN);
+    assert_eq!(pair.run(&[other, "INSERT INTO a DEFAULT VALUES RETURNING id"]), "[[1001]]");
+    assert!(
+        pair.run(&["UPDATE sqlite_sequence SET seq = '9223372036854775807'"]).contains("rowid")
+    );
+}
+
+const LOCAL: &str = "CREATE VIRTUAL TABLE local USING fts5(body, locale = 1); INSERT INTO local VALUES ('tea');
+                     CREATE TABLE best (rank); CREATE VIEW scores AS SELECT rank AS score FROM local('tea');";
+
+fn denial_of(migration: &str) -> String {
+    let served = Node::new().tables.serve(declaration(&[SCHEMA, migration]));
+    served.err().map(|it| it.to_string()).unwrap_or_default()
+}
+
+/// Found from outside: copies stored different values.
+#[test]
+fn what_writes_uses_no_rank_and_gives_a_locale_only_to_a_search() {
+    let (mut pair, ranked) =
+        (Pair::at(WORKFLOWS_LEVEL, LOCAL), "INSERT INTO best SELECT rank FROM local('tea')");
+    assert_eq!(pair.run(&[ranked]), "[]");
+    pair.leader.tables.note_level(level::KNOWN);
+    for (sql, error) in [
+        (ranked, "processors"),
+        ("INSERT INTO best SELECT BM25(local) FROM local('tea')", "processors"),
+        ("INSERT INTO best SELECT * FROM scores", "processors"),
+        (
+            "DELETE FROM t WHERE id IN (SELECT rowid FROM local('tea') ORDER BY RANK LIMIT 1)",
+            "processors",
+        ),
+        ("INSERT INTO best VALUES (FTS5_LOCALE('de', 'Tee'))", "two columns"),
+        (
+            "WITH c AS (SELECT fts5_locale('de', 'Tee')) INSERT INTO best SELECT * FROM c",
+            "two columns",
+        ),
+    ] {
+        assert!(pair.run(&[sql]).contains(error), "{sql}: {}", pair.run(&[sql]));
+        assert!(denial_of(&[LOCAL, sql].concat()).contains(error), "{sql}");
+    }
+    for sql in [
+        "SELECT rank, fts5_locale('de', 'Tee') IS NULL FROM local('tea') ORDER BY rank",
+        "INSERT INTO local VALUES (fts5_locale('de', 'Tee'))",
+        "UPDATE local SET body = fts5_locale('de', c.v) FROM (SELECT 'tea' AS v) AS c",
+        "INSERT INTO local (local, rank) VALUES ('integrity-check', 1)",
+        "UPDATE best SET rank = rank + 1",
+        "DELETE FROM local",
+    ] {
+        assert!(pair.run(&[sql]).starts_with('['), "{sql}: {}", pair.run(&[sql]));
+    }
+}
+
+#[test]
+fn trigger_that_uses_a_rank_goes_on_working_and_a_new_one_is_refused() {
+    let trigger = |event, body| format!("{LOCAL} CREATE TRIGGER g {event} BEGIN {body}; END");
+    let ranked = "INSERT INTO best SELECT rank FROM local('tea') ORDER BY rank";
+    let mut pair = Pair::at(WORKFLOWS_LEVEL, "");
+    pair.leader.tables.scrutiny = Scrutiny::ByLevel;
+    pair.leader
+        .tables
+        .serve(declaration(&[SCHEMA, &trigger("AFTER INSERT ON t", ranked)]))
+        .unwrap();
+    pair.run(&[]);
+    pair.leader.tables.note_level(level::KNOWN);
+    assert_eq!(pair.run(&["INSERT INTO t (v) VALUES (1)", "SELECT count(*) FROM best"]), "[[1]]");
+    for (event, body, is_refused) in [
+        ("AFTER INSERT ON t", ranked, true),
+        ("BEFORE UPDATE OF v ON t", "INSERT INTO best SELECT * FROM scores", true),
+        ("INSTEAD OF DELETE ON scores", "INSERT INTO best VALUES (fts5_locale('de', 'Tee'))", true),
+        ("AFTER INSERT ON best", "INSERT INTO local VALUES (fts5_locale('de', new.rank))", false),
+    ] {
+        let reason = denial_of(&trigger(event, body));
+        assert_eq!(reason.contains("in a trigger of"), is_refused, "{body}: {reason}");
+    }
+}
+
+/// Found from outside: the snapshot had also counted the rows that the program had left out.
+#[test]
+fn restored_search_has_the_same_ranks() {
+    for (options, more) in [
+        (", columnsize = 0", "INSERT INTO t (v) VALUES (NULL), (NULL)"),
+        ("", "INSERT INTO s (rowid, v) VALUES (8, NULL), (9, '')"),
+        (", columnsize = 0", ""),
+    ] {
+        let mut pair = Pair::new(&format!(
+            "CREATE VIRTUAL TABLE s USING fts5(v, content = t, content_rowid = id{options});
+             INSERT INTO t (v) VALUES ('green tea'), ('milk'), ('water'), ('wine'); INSERT INTO s (s) VALUES ('rebuild'); {more}"
+        ));
+        pair.run(&[]);
+        let (mut restored, ranks) = (copy(), "SELECT rowid, rank FROM s('milk')");
+        restored.restore(&bytes(pair.leader.tables.snapshot())).unwrap();
+        assert_eq!(read(&restored, ranks), read(&pair.leader, ranks), "{options}: {more}");
+    }
+}
+
 fn any_ask() -> impl Strategy<Value = Vec<Value>> {
     let asks = [
         "INSERT INTO t (v) VALUES ('a# b@')",
@@ -407,7 +560,7 @@ fn any_ask() -> impl Strategy<Value = Vec<Value>> {
         "INSERT INTO words (rowid, v) VALUES (#, 'b@')",
         "INSERT INTO words (words) VALUES ('rebuild')",
         "INSERT INTO notes (notes) VALUES ('optimize')",
-        "INSERT OR IGNORE INTO t (v) SELECT 'rank ' || rank FROM notes('a# OR c@')",
+        "INSERT OR IGNORE INTO t (v) SELECT 'row ' || rowid FROM notes('a# OR c@')",
         "UPDATE child SET parent = NULL WHERE (SELECT count(*) FROM words('b@')) > 0",
         "SELECT count(*) FROM notes('b@')",
     ];
@@ -436,6 +589,8 @@ proptest! {
             let ran = run(&mut pair.leader, &commands);
             prop_assert_eq!((commit(&mut pair.leader, &ran), commit(&mut pair.copy, &ran)), (None, None));
             prop_assert_eq!(pair.leader.checksum(), pair.copy.checksum());
+            let ranks = "SELECT rowid, rank FROM notes('a1 OR c2')";
+            prop_assert_eq!(read(&pair.leader, ranks), read(&pair.copy, ranks));
         }
         copy().restore(&bytes(pair.copy.tables.snapshot())).unwrap();
     }
