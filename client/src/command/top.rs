@@ -7,6 +7,7 @@ use anyhow::anyhow;
 use futures_util::future::select_ok;
 use protocol::client::health::Topic;
 use protocol::client::overview::{CommandRow, Overview, Second, Verdict, size_text};
+use protocol::internal::ShownOverview;
 use protocol::kv::purpose::text;
 use serde_json::json;
 use tokio::time::sleep;
@@ -35,7 +36,7 @@ pub(super) async fn run(client: &Client, format: Format, once: bool) -> Result<R
         let size = rustix::termios::tcgetwinsize(io::stdout()).ok().filter(|it| it.ws_row > 1);
         let (height, width) = size.map_or((24, 80), |it| (it.ws_row.into(), it.ws_col.into()));
         let (verdict, lines) = match ask(options, &endpoints).await {
-            Ok(all) => (all.verdict, lines(&all, height - 1)),
+            Ok(shown) => (shown.all.verdict, lines(&shown, height - 1)),
             Err(reason) => {
                 let reason = text(reason.to_string().as_bytes());
                 (Verdict::Failing, vec![format!("No node answers: {reason}")])
@@ -58,7 +59,7 @@ pub(super) async fn run(client: &Client, format: Format, once: bool) -> Result<R
     }
 }
 
-async fn ask(options: &Options, endpoints: &[Endpoint]) -> anyhow::Result<Overview> {
+async fn ask(options: &Options, endpoints: &[Endpoint]) -> anyhow::Result<ShownOverview> {
     let asking = endpoints.iter().zip(0..).map(|(endpoint, place)| {
         Box::pin(async move {
             sleep(HEAD_START * place).await;
@@ -70,7 +71,7 @@ async fn ask(options: &Options, endpoints: &[Endpoint]) -> anyhow::Result<Overvi
 }
 
 /// The lists share what is left of `height`. No line has a control character.
-fn lines(all: &Overview, height: usize) -> Vec<String> {
+fn lines(ShownOverview { all, hides_data }: &ShownOverview, height: usize) -> Vec<String> {
     let mut lines = vec![all.headline.clone(), format!("{} at {}", all.asked, clock(all.now_ms))];
     let nodes = all.nodes.iter().map(|node| {
         let known = |cell: String| if node.lag.is_some() { cell } else { "-".to_owned() };
@@ -92,6 +93,10 @@ fn lines(all: &Overview, height: usize) -> Vec<String> {
     }
     let mut facts = facts(all).into_iter();
     lines.extend(section(facts.next().unwrap_or_default(), facts));
+    if *hides_data {
+        let note = "This client may not read the commands, the log, the effects and the errors.";
+        lines.extend([String::new(), note.to_owned()]);
+    }
 
     let rows = (height.saturating_sub(lines.len() + 6) / 3).clamp(1, LIST_ROWS);
     for (head, is_applied) in [("NOT APPLIED", false), ("APPLIED", true)] {
@@ -179,7 +184,7 @@ mod tests {
             seconds: [0, 1, 80].map(|writes| Second { writes, ..Second::default() }).into(),
             ..Overview::default()
         };
-        let screen = lines(&all, 0).concat();
+        let screen = lines(&ShownOverview { all, hides_data: false }, 0).concat();
         assert!(!screen.contains(char::is_control) && screen.contains("·▁█ 80"), "{screen}");
         assert_eq!(screen.matches(r"a\u{1b}[2J\nb").count(), 7, "{screen}");
     }
@@ -189,7 +194,8 @@ mod tests {
         let (outcome, command, answer) =
             (sentence("outcome/applied").to_owned(), "sell".to_owned(), "7".to_owned());
         let commands = vec![CommandRow { outcome, command, answer, ..CommandRow::default() }];
-        let screen = lines(&Overview { commands, ..Overview::default() }, 0).concat();
+        let all = Overview { commands, ..Overview::default() };
+        let screen = lines(&ShownOverview { all, hides_data: false }, 0).concat();
         assert!(screen.contains("sell → 7") && !screen.contains("NOT APPLIED"), "{screen}");
     }
 }

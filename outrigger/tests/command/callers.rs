@@ -323,3 +323,41 @@ fn name_writes_no_entry_that_a_held_level_lacks() {
         ],
     );
 }
+
+/// Found from outside: a reader got the results, and a monitor was told that there was no election.
+#[test]
+fn overview_has_answers_only_for_an_admin_and_says_what_it_hides() {
+    let Some(cluster) = is_installed("python3").then(Cluster::new) else { return };
+    let program = include_str!("../../../examples/python/tables_without_library.py");
+    fs::create_dir(cluster.path("app")).unwrap();
+    fs::write(cluster.path("app/counts.py"), program).unwrap();
+    cluster.start(&["--", "python3", &cluster.path("app/counts.py")]);
+    cluster.client(&["submit", r#"add {"name": "tea"}"#]);
+    let as_role = |role: &str, words: &[&str]| {
+        let token = token(&cluster, &format!("{role} --name {role}"));
+        let endpoints = [1, 2, 3].map(|node| cluster.address(node, RAFT)).join(",");
+        let words = format!("{} --endpoints {endpoints} --token {token}", words.join(" "));
+        crate::harness::command::succeed(&words.split(' ').collect::<Vec<_>>())
+    };
+    for (role, shown) in [
+        ("admin", r#""tea"} → 1"#),
+        ("write", r#""tea"} → (only an admin may read"#),
+        ("read", r#""tea"} → (only an admin may read"#),
+        ("monitor", "may not read the commands"),
+    ] {
+        wait_until(shown, || as_role(role, &["top"]).contains(shown));
+    }
+    let [admin, reader] = ["admin", "read"].map(|role| bearer(&token(&cluster, role)));
+    for (headers, sees) in [(&[&*admin][..], true), (&[], true), (&[&*reader], false)] {
+        let overview = ask(&cluster, 1, "GET /v1/overview", headers, "").body;
+        assert_eq!(overview.contains(r#""answer":"1""#), sees, "{overview}");
+    }
+    cluster.control(&["transfer"]);
+    wait_until("a monitor is told of the election", || {
+        as_role("monitor", &["explain"]).contains("a client asks for: Transfer")
+    });
+    let status: Value =
+        serde_json::from_str(&as_role("monitor", &["--output", "json", "status", "--all"]))
+            .unwrap();
+    assert!(status.to_string().contains(r#""waiting":0"#), "{status}");
+}

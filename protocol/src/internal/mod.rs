@@ -7,7 +7,21 @@ pub mod orders;
 pub mod proof;
 pub mod queues;
 
+use serde::{Deserialize, Serialize};
+
+use crate::client::overview::Overview;
 use crate::level::Level;
+
+/// An overview as one client gets it. Its JSON is that of the overview, with one more member.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct ShownOverview {
+    /// What the client may see.
+    #[serde(flatten)]
+    pub all: Overview,
+    /// Whether the commands, the log, the effects and the errors are left out, because the client may not read them.
+    #[serde(default)]
+    pub hides_data: bool,
+}
 
 /// From this level on, a cluster with tables runs each command once, and keeps what it wrote in the log.
 pub const RESULTS_LEVEL: Level = 9;

@@ -60,7 +60,13 @@ impl Explain {
         let mut parts: Vec<_> = found.iter().map(election_text).collect();
         let elections: Vec<_> = found.iter().map(election_json).collect();
         if found.is_empty() && shown > 0 {
-            parts.push("The nodes remember no change of the leader.".to_owned());
+            // Each history has at least the start of its node. An older release gives an empty one in place of a refusal.
+            parts.push(if histories.iter().all(|(_, decisions)| decisions.is_empty()) {
+                "No node has told this client its history, so the elections are not known."
+                    .to_owned()
+            } else {
+                "The nodes remember no change of the leader.".to_owned()
+            });
         }
         if let Some((at_ms, nearest)) = self.at.zip(found.first())
             && nearest.at_ms.abs_diff(at_ms) > 120_000

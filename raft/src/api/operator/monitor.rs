@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use protocol::client::NodeStatus;
 use protocol::client::backups::BackupNote;
+use protocol::client::decisions::{Decision, What};
 use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus};
 use protocol::client::health::{Comparison, Health, HealthService, MonitorService, Topic};
 use protocol::client::schedules::UNNAMED;
@@ -13,8 +14,26 @@ use protocol::token::Role;
 use tarpc::context::Context;
 
 use super::OperatorServer;
-use super::overview::without_data;
+use super::overview::shown;
+use super::readiness::hide_from;
 use crate::api::calls::answer_deadline;
+
+const HIDDEN_REASON: &str = "this client may not read the reason";
+
+/// Takes out the errors, which can quote any data, and the names of other clients.
+#[allow(
+    clippy::wildcard_enum_match_arm,
+    reason = "the others have only numbers, names of nodes and fixed texts"
+)]
+fn hide_quotes(decision: &mut Decision) {
+    match &mut decision.what {
+        What::Failed { reason } | What::MachineFails { reason } | What::NotReady { reason } => {
+            HIDDEN_REASON.clone_into(reason);
+        }
+        What::Operation { client, .. } => "a client".clone_into(client),
+        _ => {}
+    }
+}
 
 impl HealthService for OperatorServer {
     async fn node_status(self, _: Context) -> NodeStatus {
@@ -49,7 +68,7 @@ impl MonitorService for OperatorServer {
         // It can quote the command of another client.
         if let (Stage::Refused(reason), false) = (&mut program.stage, self.server.may_see_quotes())
         {
-            "this client may not read the reason".clone_into(reason);
+            HIDDEN_REASON.clone_into(reason);
         }
         program
     }
@@ -60,7 +79,11 @@ impl MonitorService for OperatorServer {
     }
 
     async fn effects_status(self, _: Context) -> Option<EffectsStatus> {
-        self.server.condition().await?.effects.filter(|_| self.server.may_see_quotes())
+        let mut effects = self.server.condition().await?.effects?;
+        if !self.server.may_see_quotes() {
+            hide_from(&mut effects.warnings, 0);
+        }
+        Some(effects)
     }
 
     async fn effects(self, context: Context, request: EffectsRequest) -> Worded<EffectsAnswer> {
@@ -73,17 +96,20 @@ impl MonitorService for OperatorServer {
     }
 
     async fn report(self, _: Context, topic: Topic) -> Bytes {
-        let (reports, may_see_data) =
-            (&self.shared.reports, self.server.check_unlimited("").is_ok());
+        let reports = &self.shared.reports;
         let json = match topic {
             Topic::Cluster => return Box::pin(self.overview_of_all()).await.unwrap_or_default(),
             Topic::Node => {
                 let own = Box::pin(self.own_overview()).await;
-                own.map(|it| serde_json::to_vec(&if may_see_data { it } else { without_data(it) }))
+                own.map(|it| serde_json::to_vec(&shown(&self.server, it)))
             }
-            // They quote the errors of programs.
-            Topic::Decisions if !may_see_data => Some(Ok(b"[]".to_vec())),
-            Topic::Decisions => Some(serde_json::to_vec(&reports.decisions.all())),
+            Topic::Decisions => {
+                let mut all = reports.decisions.all();
+                if self.server.check_unlimited("").is_err() {
+                    all.iter_mut().for_each(hide_quotes);
+                }
+                Some(serde_json::to_vec(&all))
+            }
             Topic::Backups => Some(serde_json::to_vec(&*reports.backups.borrow())),
         };
         json.and_then(Result::ok).unwrap_or_default().into()

@@ -13,13 +13,16 @@ use protocol::client::effects::EffectsRequest;
 use protocol::client::health::{Topic, connect_monitor};
 use protocol::client::overview::{LogLine, Machine, NodeRow, Overview, Verdict};
 use protocol::compat::MachineState;
+use protocol::internal::ShownOverview;
 use protocol::machine::KV_TYPE;
 use protocol::settings::recent_lines;
+use protocol::token::Role;
 use protocol::wall_clock_ms;
 use protocol::wire::Endpoint;
 use tokio::time::timeout;
 
 use super::{OperatorServer, Readiness};
+use crate::api::calls::ClientServer;
 use crate::consensus::{NodeId, NodeInfo};
 
 /// A member that has not answered in this time is shown as unreachable.
@@ -31,10 +34,8 @@ impl OperatorServer {
     /// Returns the overview of the cluster in JSON. `None` if the first stage has ended.
     pub(crate) async fn overview_of_all(&self) -> Option<Bytes> {
         let json = self.shared_overview().await?;
-        if self.server.check_unlimited("").is_ok() {
-            return Some(json);
-        }
-        serde_json::to_vec(&without_data(serde_json::from_slice(&json).ok()?)).ok().map(Into::into)
+        let all = serde_json::from_slice(&json).ok()?;
+        serde_json::to_vec(&shown(&self.server, all)).ok().map(Into::into)
     }
 
     async fn shared_overview(&self) -> Option<Bytes> {
@@ -151,9 +152,28 @@ impl OperatorServer {
     }
 }
 
+/// Takes out what this client may not see.
+pub(super) fn shown(server: &ClientServer, mut all: Overview) -> ShownOverview {
+    let hides_data = server.check_unlimited("").is_err();
+    // The author of a program opens the page without a token.
+    let is_below_admin =
+        server.identity.as_ref().is_some_and(|it| it.role.require(Role::Admin).is_err());
+    if hides_data {
+        all = without_data(all);
+    } else if all.machine.kind != KV_TYPE && is_below_admin {
+        // A program can answer with a secret that it stores nowhere. Without an entry, the answer is the node's.
+        for row in all.commands.iter_mut().filter(|it| it.index.is_some()) {
+            "(only an admin may read the answer)".clone_into(&mut row.answer);
+        }
+    }
+    ShownOverview { all, hides_data }
+}
+
 /// For a client that may not see all data.
-pub(super) fn without_data(mut all: Overview) -> Overview {
-    all.nodes.iter_mut().for_each(|node| node.warnings.clear());
+fn without_data(mut all: Overview) -> Overview {
+    for node in all.nodes.iter_mut().filter(|it| !it.warnings.is_empty()) {
+        node.warnings = vec!["it has warnings that this client may not read".to_owned()];
+    }
     if all.verdict == Verdict::Attention {
         "Writes work, with warnings that this client may not read".clone_into(&mut all.headline);
     }

@@ -168,7 +168,7 @@ fn checks(
 }
 
 /// Leaves the number of the hidden warnings, so that `status --check` fails for every client.
-fn hide_from(warnings: &mut Vec<String>, first: usize) {
+pub(super) fn hide_from(warnings: &mut Vec<String>, first: usize) {
     let hidden = warnings.split_off(first).len();
     warnings
         .extend((hidden > 0).then(|| format!("warnings that this client may not read: {hidden}")));

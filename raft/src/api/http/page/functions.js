@@ -197,7 +197,7 @@ export function startFunctions({ $, make, set, svg, ask, select, paced, show, ta
     // An upgrade can bring tables, and the program may still be starting.
     look(isShown) {
       read(true, isShown || !(numbers || hasNoTables) ? SHOWN_MS : UNSEEN_MS);
-      return { isKnown, hasTables: Boolean(numbers), seesAll: numbers?.may_see_details ?? true, maySelect };
+      return { isKnown, hasTables: Boolean(numbers), maySelect };
     },
     show() {
       const { status, effects } = overview().machine.effects ?? {};

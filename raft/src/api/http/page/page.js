@@ -272,7 +272,13 @@ function draw() {
   if (!overview) return;
   const isKv = overview.machine.kind === "kv";
   const [wanted, wish] = location.hash.slice(1).split("?");
-  const { isKnown, hasTables, seesAll, maySelect } = isKv ? { isKnown: true, seesAll: true } : functions.look(!$("tab-functions").hidden);
+  const { isKnown, hasTables, maySelect } = isKv ? { isKnown: true } : functions.look(!$("tab-functions").hidden);
+  const seesAll = !overview.hides_data;
+  if (isKnown && !hasTables) {
+    $("limits").hidden = seesAll;
+    $("logout").hidden = !sessionStorage.getItem("token");
+    $("limits-text").textContent = "This client may not read the commands, the log, the effects and the errors.";
+  }
   // Whether each tab exists, and what draws it. The page begins with the first one that exists.
   const tabs = Object.entries({
     functions: [hasTables, () => {
