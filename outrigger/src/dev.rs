@@ -22,6 +22,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
 use protocol::compat::MachineState;
 use protocol::compat::log_message;
+use protocol::machine::tables::SIZE_QUERY;
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use raft::process::AUTHOR;
 use raft::settings::default_etcd_port;
@@ -246,7 +247,10 @@ impl Foreground {
             self.found.ask(&Request::Describe)?;
             let state = readiness.look(&self.found.description).await;
             let reason = match switch.look(&self.found.description, state).await? {
-                State::Ready { leader } => return Ok(leader),
+                State::Ready { leader } => {
+                    self.wait_for_migrations().await;
+                    return Ok(leader);
+                }
                 State::Starting(reason) => reason,
                 State::Stuck(machine) => {
                     let text = if MachineState::of(&machine) == MachineState::Differs {
@@ -267,6 +271,14 @@ impl Foreground {
             }
             // A long start needs the CPU more than frequent looks.
             sleep((started.elapsed() / 100).clamp(START_INTERVAL, 5 * START_INTERVAL)).await;
+        }
+    }
+
+    /// The first entry of a new cluster runs them. A query waits for that entry, but a snapshot does not.
+    async fn wait_for_migrations(&self) {
+        if self.has_tables() {
+            let client = Client::new(self.found.description.client_options());
+            drop(client.query(SIZE_QUERY.into()).await);
         }
     }
 

@@ -1,6 +1,8 @@
 //! What `outrigger dev` does when the files of the program change: before its start, or later.
 
 use std::convert::Infallible;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -8,7 +10,7 @@ use protocol::compat::{Fault, VersionRefusal};
 use protocol::machine::versions::Stage;
 use tokio::time::sleep;
 
-use crate::commands::{invoked_as, keeps_running, print};
+use crate::commands::{invoked_as, keeps_running, print, with_paths};
 use crate::control::{Description, NodeDescription, Request, RunningSupervisor};
 use crate::maintenance::nodes::{self, Node};
 use crate::maintenance::upgrade_saved;
@@ -26,12 +28,38 @@ pub(super) async fn upgrade_when_saved(mut found: RunningSupervisor) -> Infallib
         sleep(FILE_INTERVAL).await;
         if found.ask(&Request::Describe).is_ok() && nodes::has_changed(&found.description).await {
             sleep(FILE_INTERVAL).await;
+            wait_for_writers(&found.description).await;
             print("A file of the program was saved.\n");
             if let Err(error) = upgrade_saved(&found.description).await {
                 print(&format!("The upgrade failed: {error}\n"));
             }
         }
     }
+}
+
+/// Waits while a generator writes a migration, because a migration that has run in part cannot be completed.
+async fn wait_for_writers(cluster: &Description) {
+    let program = cluster.nodes.first().map(|it| with_paths(&it.program)).unwrap_or_default();
+    let files = program.iter().skip(1).map(Path::new).filter(|it| it.is_file());
+    let directories = files.filter_map(Path::parent).chain([Path::new(".")]);
+    let directories: Vec<_> = directories.filter_map(|it| it.canonicalize().ok()).collect();
+    let Some(file) = sql_in_writing(&directories) else { return };
+    print(&format!("Waiting for the process that writes {}…\n", file.display()));
+    while sql_in_writing(&directories).is_some() {
+        sleep(FILE_INTERVAL).await;
+    }
+}
+
+/// Returns a file of SQL below these directories that a process has open for writing. Only Linux tells that.
+fn sql_in_writing(directories: &[PathBuf]) -> Option<PathBuf> {
+    let list = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
+    list("/proc".into()).flat_map(|process| list(process.path().join("fd"))).find_map(|open| {
+        let file = fs::read_link(open.path()).ok()?;
+        let is_ours = file.extension()?.eq_ignore_ascii_case("sql")
+            && directories.iter().any(|it| file.starts_with(it));
+        // The link has the permissions with which the file was opened.
+        (is_ours && !open.metadata().ok()?.permissions().readonly()).then_some(file)
+    })
 }
 
 /// The switch that nodes begin by themselves, if they start with changed files.
@@ -188,6 +216,20 @@ mod tests {
             Err(error) if error.to_string().contains("To end them") => "advises to stop",
             Err(_) => "advises to upgrade",
         }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn migration_is_in_writing_until_its_writer_closes_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let ours = [directory.path().canonicalize().unwrap()];
+        let [migration, log] = ["2.sql", "log"].map(|it| ours[0].join(it));
+        let [writer, _other] = [&migration, &log].map(|it| fs::File::create(it).unwrap());
+        let _reader = fs::File::open(&migration).unwrap();
+        assert_eq!(sql_in_writing(&[ours[0].join("elsewhere")]), None);
+        assert_eq!(sql_in_writing(&ours), Some(migration));
+        drop(writer);
+        assert_eq!(sql_in_writing(&ours), None);
     }
 
     #[test]

@@ -67,6 +67,18 @@ fn export_has_the_rows_of_its_moment_and_nothing_deleted_or_of_the_node() {
     );
 }
 
+/// Found from outside: the export had no tables.
+#[test]
+fn export_directly_after_the_first_start_has_the_tables() {
+    let Some(cluster) = is_installed("python3").then(Cluster::new) else { return };
+    fs::create_dir(cluster.path("app")).unwrap();
+    fs::write(cluster.path("app/counts.py"), EXAMPLE).unwrap();
+    cluster.start(&["--nodes", "1", "--", "python3", &cluster.path("app/counts.py")]);
+    let file = cluster.path("first.sqlite");
+    cluster.control(&["export", &file]);
+    assert_eq!(text(&file, "SELECT count(*) || ' rows' FROM counts"), "0 rows");
+}
+
 #[test]
 fn store_has_no_export() {
     let cluster = Cluster::started(&["--nodes", "1"]);

@@ -45,6 +45,9 @@ fn new_cluster_and_upgrade_refuse_what_is_new_and_an_old_stray_causes_a_warning(
     for flag in ["--dry-run", "--recompute"] {
         cluster.refuses(&["upgrade", flag], "3.sql is refused");
     }
+    // As a shell leaves it until a generator has written.
+    write(&cluster, "migrations/3.sql", "\n");
+    cluster.refuses(&["upgrade"], "3.sql is empty");
     write(&cluster, "migrations/3.sql", "UPDATE counts SET count = 7");
     cluster.control(&["upgrade"]);
     assert_eq!(cluster.client(&["query", r#"count {"name": "tea"}"#]), "7\n");

@@ -23,6 +23,9 @@ pub enum ExportError {
     /// The snapshot is of the store, or of a program that owns its state.
     #[error("only a program with tables can be exported")]
     NoTables,
+    /// The snapshot is older than the first migration.
+    #[error("no migration has run yet, so there are no tables")]
+    NotMigrated,
     /// The file is something else.
     #[error("it is no file of `outrigger export`")]
     NoExport,
@@ -61,6 +64,9 @@ pub(super) fn open_body(body: &Path) -> Result<Sql, ExportError> {
 /// The snapshot has no tables or is damaged, or the disk fails.
 pub fn export(body: &Path, to: &Path) -> Result<(), ExportError> {
     let sql = open_body(body)?;
+    if migrations::count_done(&sql.db)? == 0 {
+        return Err(ExportError::NotMigrated);
+    }
     sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, false)?;
     let of_node = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name GLOB 'outrigger_*' AND name <> 'outrigger_migrations'";
     for name in sql.texts(of_node)? {
