@@ -63,7 +63,7 @@ def note(tx: Transaction, text: str, end: str = "") -> float | int:
         case "bind_nan": tx.sql("SELECT ?", math.nan)
         case "bind_half_a_pair": tx.sql("SELECT ?", "\ud83d")
         case "plan_wrongly": tx.after(timedelta(), note, wrong)
-        case "plan_too_much": tx.after(timedelta(), note, "a" * 70_000)
+        case "plan_too_much": tx.after(timedelta(), note, "a" * 270_000)
         case "catch":
             with contextlib.suppress(outrigger.ConstraintFailed):
                 add(tx, text)

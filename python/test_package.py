@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
-from types import SimpleNamespace
 from typing import Any
 from uuid import UUID
 
@@ -105,7 +104,7 @@ def test_values_keep_their_types_through_sql(box: Sandbox) -> None:
     ("tx.one(dict, 'SELECT 1 AS a, 2 AS a')", TypeError, "same name"),
     ("tx.sql('SELECT sum(?) FROM t, json_each(?)', 2**62, '[1, 2]')", Refused, "overflow"),
     ("tx.sql('SELECT ?', datetime.fromisoformat('0001-01-01T00:00+01:00'))", Refused, "range"),
-    ("tx.effect(mail, 'a' * 70_000)", outrigger.InvalidValue, "64 KiB"),
+    ("tx.effect(mail, 'a' * 270_000)", outrigger.InvalidValue, "256 KiB"),
     ("[math.inf]", outrigger.InvalidValue, "finite"),
     ("tx.sql('SELECT ?', 2**63)", outrigger.InvalidValue, "64 bits"),
     ("tx.sql('SELECT ?', math.nan)", outrigger.InvalidValue, "NaN"),
@@ -165,7 +164,7 @@ def test_only_the_first_attempt_of_an_effect_logs_its_stack(capsys: pytest.Captu
         raise OSError("down")
 
     for attempt in 1, 2:
-        request: Any = SimpleNamespace(effect='{"id": "1-0", "name": "hook", "time_ms": 0, "data": {}}', attempt=attempt)
+        request: Any = outrigger._app.Request(effect=b'{"id": "1-0", "name": "hook", "time_ms": 0, "data": {}}', attempt=attempt)
         assert down._perform(request)["error"] == "OSError: down"
     assert capsys.readouterr().err.count("Traceback") == 1
 

@@ -186,7 +186,7 @@ page() {
 python_package() {
   local tests=(python examples/{shop,invoices})
   lacks pytest python-package || lacks_module msgspec python-package && return
-  lacks_module "sqlmodel, alembic" "models and SQLAlchemy" && tests=(python examples/shop --ignore=python/test_{models,sqlalchemy}.py)
+  lacks_module "sqlmodel, alembic" "models and SQLAlchemy" && tests=(python examples/shop --ignore=python/test_{models,sqlalchemy,values,judge_values}.py)
   PATH=$(realpath "$bin"):$PATH PYTHONPATH=$PWD/python pytest -q -p no:cacheprovider "${tests[@]}"
 }
 

@@ -64,7 +64,11 @@ def limits(at_once: int | None, per_second: float | None, timeout: timedelta | N
 def success(function: Function, effect: RunningEffect, result: object) -> dict[str, Any]:
     """Returns the answer for an effect that has returned."""
     try:
-        return {"result": _carrier.write_result(function, result, effect.rules).decode()}
+        json = _carrier.write_result(function, result, effect.rules)
+        if effect.rules.is_whole and len(json) > _carrier.MAX_BYTES:  # The node could not even read the id of a very long answer.
+            raise ValueError(f"its result has more than {_carrier.MAX_BYTES >> 10} KiB. "
+                             "Keep the data in a table or a file, and return its key")
+        return {"result": json.decode()}
     except Exception as error:  # noqa: BLE001 (Another try would repeat the effect.)
         if effect.rules.is_whole:
             return {"error": short_text(str(error)), "kind": "result"}

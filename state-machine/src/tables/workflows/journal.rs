@@ -262,8 +262,9 @@ impl Workflow {
         let earlier = old
             .map(|it| (&*it.name, it.args.get()))
             .chain(new.iter().map(|it| (&*it.name, it.args().get())));
-        let count = earlier.filter(|it| *it == (name, args.get())).count();
-        causes::hash(&[&self.cause, &count.to_string(), name, args.get()])
+        let args = causes::as_asked(args.get());
+        let count = earlier.filter(|it| it.0 == name && causes::as_asked(it.1) == args).count();
+        causes::hash(&[&self.cause, &count.to_string(), name, &args])
     }
 
     /// Whether the function has got `Cancelled`. It gets that only once, so that its compensation can run.
