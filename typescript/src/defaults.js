@@ -2,13 +2,15 @@
 //
 // Each use of stored arguments runs their validator, so a default such as a new UUID would change at
 // each use. To store the validator's output would apply its transforms twice. So the stored arguments
-// are the input, with each added field that the validator takes back unchanged.
+// are the input, and a last member with each added field that the validator takes back unchanged. The node
+// leaves that member out of the id of an effect, so that a random default changes no id after a restore.
 
 const { isDeepStrictEqual } = require('node:util');
 const { isDate } = require('node:util').types;
 const { isPlainObject, parse, stringify } = require('./json.js');
 const { getAt, isObject, mapLeaves, setAt } = require('./trees.js');
 
+const MEMBER = 'outrigger.exact';
 /** Each name costs two runs of the validator. */
 const MAX_NAMES = 100;
 const MAX_TIMED_FIELDS = 1000;
@@ -29,11 +31,25 @@ function* addedPaths(input, checked, path = []) {
   }
 }
 
-/** @param {string} json @param {Path[]} paths @param {(path: Path) => unknown} valueAt */
+/** Returns arguments as they are stored. @param {string} json @param {Path[]} paths @param {(path: Path) => unknown} valueAt */
 function withFields(json, paths, valueAt) {
-  const value = parse(json);
-  for (const path of paths) setAt(value, path, valueAt(path));
-  return stringify(value, 'a default');
+  if (!paths.length) return json;
+  const fields = stringify(
+    paths.map((it) => [it, valueAt(it)]),
+    'a default',
+  );
+  return `${json.slice(0, -1)}${json === '{}' ? '' : ','}"${MEMBER}":${fields}}`;
+}
+
+/** Returns stored arguments with their defaults in place. @param {any} stored */
+function unpack(stored) {
+  if (!Array.isArray(stored?.[MEMBER])) return stored;
+  const { [MEMBER]: fields, ...args } = mapLeaves(stored, (it) => it);
+  for (const [path, value] of fields) {
+    if (isObject(getAt(args, path.slice(0, -1))) && getAt(args, path) === undefined)
+      setAt(args, path, value);
+  }
+  return args;
 }
 
 /** The defaults of one validator. */
@@ -42,7 +58,7 @@ class Defaults {
   /** The fields that have stayed the same while the clock has moved. @type {Set<string>} */
   #timed = new Set();
 
-  /** @param {(args: unknown) => any} check runs the validator */
+  /** @param {(args: unknown) => any} check runs the validator on stored arguments */
   constructor(check) {
     this.#check = check;
   }
@@ -85,12 +101,10 @@ class Defaults {
     return [stable ?? filled, stable !== undefined];
   }
 
-  /** Whether stored arguments are these, apart from defaults. @param {string} json @param {unknown} stored */
+  /** Whether stored arguments are these, apart from defaults. @param {string} json @param {any} stored */
   match(json, stored) {
-    const paths = [...addedPaths(parse(json), this.#check(parse(json)))].filter(
-      (it) => getAt(stored, it) !== undefined,
-    );
-    const asked = parse(withFields(json, paths, (it) => getAt(stored, it)));
+    const asked = parse(json);
+    if (Object.hasOwn(stored, MEMBER)) asked[MEMBER] = stored[MEMBER];
     // Only the validator knows that a new argument has the value of its default.
     return (
       isDeepStrictEqual(asked, stored) || isDeepStrictEqual(this.#check(asked), this.#check(stored))
@@ -140,4 +154,4 @@ function withDefaults(stored, checked, takesBigints) {
   return Object.fromEntries([...kept, ...added]);
 }
 
-module.exports = { Defaults, withDefaults };
+module.exports = { Defaults, MEMBER, unpack, withDefaults };

@@ -1,5 +1,5 @@
 const { isDeepStrictEqual } = require('node:util');
-const { Defaults, withDefaults } = require('./defaults.js');
+const { Defaults, MEMBER, unpack, withDefaults } = require('./defaults.js');
 const { InvalidArguments, Refused } = require('./errors.js');
 const { isPlainObject, parse, stringify, typeOf } = require('./json.js');
 const { findLoss } = require('./losses.js');
@@ -101,7 +101,7 @@ class Handle {
   checkArgs(args) {
     return this.#validate(
       'args',
-      args,
+      unpack(args),
       (problem) => new TypeError(`the arguments of ${this.name} are invalid: ${problem}`),
     );
   }
@@ -109,6 +109,10 @@ class Handle {
   /** For arguments that are used later. A mistake shows now. @param {unknown} args @returns {Args} */
   takeArgs(args = {}) {
     const json = this.writeArgs(args);
+    if (Object.hasOwn(Object(args), MEMBER))
+      throw new TypeError(
+        `${this.name}: the package needs the name ${MEMBER}: rename that argument`,
+      );
     const checked = this.checkArgs(parse(json));
     const place = `${this.name}: args`;
     let loss = findLoss(args, parse(json), place);
@@ -172,7 +176,7 @@ class Handle {
     if (!this.options.result) return stored;
     try {
       const checked = this.#checkResult(structuredClone(stored));
-      return withDefaults(stored, checked, Boolean(this.program.edition));
+      return withDefaults(stored, checked, this.program.isStrict);
     } catch (error) {
       if (stored !== null) throw error;
       this.#checkResult(undefined); // No result is stored as null, too.

@@ -43,6 +43,8 @@ class Program {
   messages = new Map();
   /** Whether the present request has the level of the edition. */
   hasNewRules = true;
+  /** Whether the edition holds for the values of the present request. */
+  isStrict = false;
   /** For the next answer. @type {string | undefined} */
   #warning;
 
@@ -58,15 +60,17 @@ class Program {
     this.refusals = refusals;
   }
 
-  /** Follows the rules of a request's level. @param {{ level?: number }} request */
-  enter({ level = 0 }) {
+  /** Follows the rules of a request's level. @param {{ level?: number, workflow?: any }} request */
+  enter({ level = 0, workflow }) {
     this.hasNewRules = level >= LEVEL_OF_EDITION;
+    // A workflow keeps the rules with which it began.
+    this.isStrict = Boolean(this.edition && (!workflow || workflow.edition));
   }
 
   /** Refuses with the edition. A program without it may work today, so it gets a warning. @param {string} [problem] */
   complain(problem) {
     if (problem === undefined) return;
-    if (this.edition) throw new TypeError(problem);
+    if (this.isStrict) throw new TypeError(problem);
     this.#warning ??= toReason(problem.slice(0, MAX_WARNING_CHARACTERS));
   }
 

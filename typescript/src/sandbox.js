@@ -6,6 +6,7 @@ const fs = require('node:fs');
 const { tmpdir } = require('node:os');
 const { join } = require('node:path');
 const { programOf } = require('./app.js');
+const { LEVEL_OF_EDITION } = require('./edition.js');
 const { REFUSALS, refusal } = require('./errors.js');
 const { Handle } = require('./handle.js');
 const { MAX_VALUE_BYTES, parse, stringify } = require('./json.js');
@@ -88,6 +89,7 @@ class Sandbox {
     checkOptions('finish', end, ['result', 'error']);
     const { id, name } = this.#last.effects.find(({ id }) => id === effect?.id) ?? {};
     if (!id) throw new TypeError('this effect does not wait: take one from effects()');
+    this.#program.enter({ level: LEVEL_OF_EDITION });
     const result =
       end.error === undefined
         ? this.#program.find(name, 'effect').storeResult(end.result)

@@ -1,8 +1,5 @@
 // What a workflow yields. Making a step does nothing: the node begins it when the workflow waits for it.
 
-const { isDeepStrictEqual } = require('node:util');
-const { parse } = require('./json.js');
-
 /**
  * @typedef {import('./handle.js').Handle} Handle
  * @typedef {import('./handle.js').Args} Args
@@ -49,10 +46,9 @@ class Step extends Yieldable {
   /** @param {StoredStep} stored */
   matches({ kind, name, args }) {
     if (kind !== this.kind || name !== this.name) return false;
-    const json = this.args?.json ?? '{}';
-    if (isDeepStrictEqual(args, parse(json))) return true;
+    if (!this.args) return true;
     try {
-      return this.handle?.defaults.match(json, args) ?? false;
+      return this.handle?.defaults.match(this.args.json, args) ?? false;
     } catch {
       return false;
     }

@@ -43,6 +43,23 @@ test('edition is declared, has the times of SQLite, and writes nothing below its
   }
 });
 
+test('waiting workflow keeps the rules for values with which it began', (t) => {
+  function* body(flow, { add }) {
+    yield* flow.sleep(1);
+    yield* flow.call(add, { v: 5n });
+  }
+  const warnings = t.mock.method(process, 'emitWarning', () => {}).mock;
+  const old = version(body, { times: 'sqlite' });
+  const box = open(t, old.app);
+  box.call(old.start);
+  box.upgrade(version(body).app);
+  box.advance(1);
+  assert.deepEqual([box.workflow('w').state, warnings.callCount()], ['done', 1]);
+  box.advance({ days: 8 });
+  box.call(old.start);
+  assert.throws(() => box.advance(1), /is a small bigint/);
+});
+
 function cancelMailing(t, endsCompensation) {
   const it = version(function* (flow, { mail }) {
     for (const to of [1, 2, 3]) {

@@ -45,16 +45,27 @@ test('each attempt and the outcome function get the same default, converted once
 
 test('only defaults are stored beside the input, and only from level 13 on', () => {
   const args = ({ cents, unit = 'kg' }) => ({ euros: cents / 100, unit });
-  assert.deepEqual(stored(args, { cents: 1 }), { cents: 1, unit: 'kg' });
+  const exact = (path, value) => ({ 'outrigger.exact': [[path, value]] });
+  assert.deepEqual(stored(args, { cents: 1 }), { cents: 1, ...exact(['unit'], 'kg') });
+  assert.equal(Object.keys(stored(args, { cents: 1 })).at(-1), 'outrigger.exact');
+  assert.match(stored(args, exact(['unit'], 'kg')), /rename that argument/);
   assert.deepEqual(stored(args, { cents: 1 }, { level: 12 }), { cents: 1 });
   const five = z.number.default(() => 5);
   const twins = z.object({
     a: z.object({ n: five }),
     b: z.object({ n: five.transform((it) => -it) }),
   });
-  assert.deepEqual(stored(twins, { a: {}, b: {} }), { a: { n: 5 }, b: {} });
+  assert.deepEqual(stored(twins, { a: {}, b: {} }), { a: {}, b: {}, ...exact(['a', 'n'], 5) });
   const at = z.object({ at: z.coercedDate.default(() => new Date(0)) });
-  assert.deepEqual(stored(at, {}), { at: '1970-01-01T00:00:00.000Z' });
+  assert.deepEqual(stored(at, {}), exact(['at'], '1970-01-01T00:00:00.000Z'));
+});
+
+test('random default is no part of the id of an effect', (t) => {
+  const app = newApp();
+  const args = ({ reference = randomUUID() }) => ({ reference });
+  const charge = app.effect('charge', { args }, () => {});
+  const pay = app.command('pay', (tx) => tx.effect(charge, {}));
+  assert.equal(open(t, app).call(pay), open(t, app).call(pay));
 });
 
 test('value that would change is refused with the edition, and a warning without it', () => {
@@ -88,6 +99,10 @@ test('step still matches the journal when a factory gives another default', (t) 
     assert.throws(() => box.upgrade(version(other).app), /step 1 was/);
   box.finish(box.effects()[0], { result: 7 });
   assert.equal(box.workflow(id).result, 7);
+  const explicit = version({ n: 1, reference: 'mine' });
+  box.upgrade(explicit.app);
+  box.call(explicit.start);
+  assert.throws(() => box.upgrade(app), /step 1 was/, 'a given value is no default');
 });
 
 test('step whose result a replay could not read fails before it has written', (t) => {
