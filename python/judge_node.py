@@ -82,7 +82,8 @@ class Node:
 
         (folder / "words").mkdir(parents=True)
         node = cls(folder, module)
-        with dev(folder, node._write_program(name)) as (node._address, _):
+        patience = f"--state-machine-flags=--answer-timeout-ms={PATIENCE_S}000"  # The judge leaves out limits of time.
+        with dev(folder, node._write_program(name), 1, patience) as (node._address, _):
             yield node
 
     def forget(self) -> None:
@@ -166,7 +167,7 @@ class Node:
     def _client(self) -> AppClient:
         if self.caller not in self._clients:
             token = self.caller and self._outrigger("token", "write", f"--name={self.caller}").stdout
-            self._clients[self.caller] = AppClient(self._address, token=token)
+            self._clients[self.caller] = AppClient(self._address, PATIENCE_S, token)
         return self._clients[self.caller]
 
     def _settle(self) -> None:

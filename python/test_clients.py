@@ -25,11 +25,11 @@ ADVICE = "Write App(…, edition=2027), and convert stored times"
 
 
 @contextlib.contextmanager
-def dev(directory: Path, program: Path, nodes: int = 1) -> Iterator[tuple[str, str]]:
+def dev(directory: Path, program: Path, nodes: int = 1, *flags: str) -> Iterator[tuple[str, str]]:
     """Yields the address of a node, and what `outrigger dev` has printed."""
     with contextlib.ExitStack() as stack:
         data, port = f"--data={directory / 'data'}", harness.reserve_ports(stack)
-        start = ["outrigger", "dev", data, "--detach", f"--nodes={nodes}", f"--port-base={port}"]
+        start = ["outrigger", "dev", data, "--detach", f"--nodes={nodes}", f"--port-base={port}", *flags]
         stack.callback(subprocess.run, ["outrigger", "stop", data], check=False)
         output = subprocess.check_output([*start, "--", sys.executable, program], text=True)
         yield f"127.0.0.1:{port + 3}", output

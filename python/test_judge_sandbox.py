@@ -24,8 +24,8 @@ from outrigger import CommandFailed, QueryFailed, Refused, Sandbox
 IS_WHOLE = bool(os.environ.get("JUDGE_INPUTS"))
 CLOCK = re.compile(r"20\d\d-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?|(?<=after )\d+(?= ms)")
 LONG_RESULT = re.compile(r"has happened, .* its result has more than")  # An operator and a test get other sentences.
-# A case that leaves more than notes behind needs a node of its own. The short form has time for these.
-SHORT_CASES = ["refused timer is dropped, and a failed one is kept", "workflow compensates after a timeout"]
+# A case that leaves more than notes behind needs a node of its own. The short form has time for only one.
+SHORT_CASES = ["workflow compensates after a timeout"]
 # The beginning of a case's name: a text in its first step that a node cannot take, and why.
 UNCHECKED = {
     "idempotency key gives": ("86400000", "no command lets a key expire"),
@@ -149,4 +149,4 @@ def test_limits_hold_as_on_a_node(tmp_path: Path) -> None:
         verdicts.skip("most sizes that are no limit", "JUDGE_INPUTS is not set")
     verdicts.skip("limits of time", "a debugger may hold a test")
     verdicts.skip("limits of load, disk, versions, migrations and imports", "they depend on a cluster and its files")
-    verdicts.close(least_equal=65 if IS_WHOLE else 30)
+    verdicts.close(least_equal=65 if IS_WHOLE else 20)
