@@ -95,3 +95,25 @@ def test_loop_that_has_begun_takes_the_new_path_with_its_next_round(shop_with: A
     shop.change(NEW_LOOP)  # The journal decides, also if the program gives the edition up.
     shop.advance(2 * DAY)
     assert (shop.done, shop.end) == (["old", "old end"] * 2 + later * 2, ("done", None))
+
+
+def test_round_that_asks_earlier_than_the_first_one_takes_one_path(shop_with: Any) -> None:
+    """Found by review: the second round reserved in the old way, and confirmed in the new way."""
+    loop = """
+for round in range(2):
+    if round:
+        await flow.call(note, f"reserve {ASK}")
+    await flow.call(note, f"confirm {ASK}")
+    await flow.sleep(DAY)"""
+    shop = shop_with(loop.replace("ASK", "False")).start()
+    shop.change(loop.replace("ASK", "flow.changed('v2')"), edition=2027)
+    shop.advance(DAY)
+    assert shop.done == ["confirm False", "reserve True", "confirm True"]
+
+
+def test_step_of_a_workflow_that_began_without_the_edition_may_still_return_any_value(shop_with: Any) -> None:
+    program = "await flow.sleep(DAY)\nreturn await flow.call(pair)", "@app.timer\ndef pair(tx):\n    return 1, 2"
+    shop = shop_with(*program).start()
+    shop.change(*program, edition=2027)
+    shop.advance(DAY)
+    assert shop.end == ("done", [1, 2])

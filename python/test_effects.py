@@ -204,3 +204,8 @@ def test_each_end_of_an_effect_is_its_own(worker: Worker) -> None:
 def test_refusal_inside_a_task_group_gives_the_effect_up(worker: Worker) -> None:
     worker.send(begin(1, "do_async", code="throw(ExceptionGroup('', [OSError(), ExceptionGroup('', [Refused('no money')])]))"))
     assert worker.receive() == {"id": 1, "result": {"refused": "no money"}}
+
+
+def test_failed_attempt_does_not_wait_for_a_thread_that_it_has_only_started(worker: Worker) -> None:
+    worker.send(begin(1, "do_async", code="(asyncio.get_running_loop().run_in_executor(None, ended.wait), throw(OSError()))[1]"))
+    assert worker.receive()["error"] == "OSError: "

@@ -160,7 +160,7 @@ def test_workflow_gets_the_attributes_of_a_refusal_through_its_child(edition: An
         "seat 7 is taken, 300000", ("seat 7 is taken, 300000",), 7, charge, Color.RED)
     assert repr(error.until) == repr((LESSON, Decimal("1.10")))
     for name, reason in [("lock", "Write `lock: TYPE` in the class NoSeat"), ("log", "more than 192 KiB")]:
-        with pytest.raises(TypeError if edition else AttributeError, match=f"{name} of NoSeat has not reached .*{reason}"):
+        with pytest.raises(TypeError if edition else AttributeError, match=f"{name} of NoSeat has not reached .*{reason}" if edition else name):
             getattr(error, name)
 
 
@@ -297,3 +297,29 @@ def test_private_attribute_that_contains_itself_is_an_error_only_with_the_editio
     assert stored(None, Account, Account()) == '{"it":{}}'
     with pytest.raises(TypeError, match=r"it\._client is a private attribute"):
         stored(2027, Account, Account())
+
+
+@dataclasses.dataclass
+class Labelled:
+    cents: int
+    times: dict[int, datetime]
+
+    def __post_init__(self) -> None:
+        self.cents *= 100
+        self.label = f"{self.cents} ct"
+
+
+def test_mended_value_keeps_the_order_of_its_keys_and_what_post_init_has_derived() -> None:
+    """Found by review."""
+    app, sent = App("mended", {}, edition=2027), Labelled(5, dict.fromkeys((2, 3, 10), LESSON))
+
+    @app.effect
+    def send(effect: Effect, value: Labelled) -> None: ...
+
+    @app.command
+    def ask(tx: Transaction) -> None:
+        tx.effect(send, sent)
+
+    with Sandbox(app) as box:
+        box.call(ask)
+        assert repr(vars(box.effects[0]["value"])) == repr(vars(sent))

@@ -9,7 +9,7 @@
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
 
-long_stages=(searches old-data known-bugs worlds nemesis mishaps upgrades effects archive shop tpcc workflows live tables-damage data cinema static chart)
+long_stages=(searches old-data known-bugs worlds nemesis mishaps upgrades effects archive shop tpcc workflows live judges tables-damage data cinema static chart)
 
 usage() {
   sed -n '4,6s/^#   //p' "$0"
@@ -190,6 +190,13 @@ python_package() {
   PATH=$(realpath "$bin"):$PATH PYTHONPATH=$PWD/python pytest -q -p no:cacheprovider "${tests[@]}"
 }
 
+judges() {
+  local -x PATH=$PATH JUDGE_INPUTS=${JUDGE_INPUTS:-5000} PYTHONPATH=$PWD/python
+  PATH=$(realpath "$bin"):$PATH
+  lacks node "judge of values in TypeScript" || node --test typescript/test/judge.test.js || return 1
+  lacks pytest judges || pytest -q -s -p no:cacheprovider python/test_judge_*.py
+}
+
 # Runs with the Python that has msgspec.
 scenario_of_the_shop() { # NAME ARGUMENTS…
   lacks_module msgspec "$1" || "$python" "scripts/scenarios/$1.py" "${@:2}" --outrigger "$bin/outrigger"
@@ -311,6 +318,7 @@ long_form() { # STAGE
     tpcc) "$python" scripts/bench/tpcc.py --kill-leaders --warehouses 1 --scale 0.1 --seconds 120 --outrigger "$bin/outrigger" ;;
     workflows) scenario_of_the_shop workflows 10000 600 && scenario_of_the_shop long_workflow && scenario_of_the_shop proof 100000 ;;
     live) scenario_of_the_shop live 180 --changes 1000 ;;
+    judges) judges ;;
     tables-damage) scenario tables_damage 10 ;;
     data) scenario data 200 ;;
     cinema) scenario cinema --seconds 5 --late-ms 1000 ;;

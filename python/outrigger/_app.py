@@ -271,7 +271,7 @@ class App:
         is_checked = kind in ("query", "step") or request.level >= LEVEL_OF_RESULTS
         it = self._describe(kind, name, is_checked)
         is_exact = kind in ("query", "step") or request.level >= _LEVEL_OF_EXACT_TYPES
-        function, values = it.function, self._rules(request.level, is_exact=is_exact, is_checked=is_checked)
+        function, values = it.function, self._rules(request.level, not request.without_edition, is_exact, is_checked)
         try:
             is_of_client = kind in ("command", "query")
             args = it.read_args(request.args, kind == "query") if is_of_client else _carrier.read_args(it, request.args)
@@ -317,7 +317,7 @@ class App:
         return {}
 
     def _perform(self, request: Request) -> dict[str, Any]:
-        effect = RunningEffect(request, self._rules(request.level))
+        effect = RunningEffect(request, self._rules(request.level, not request.without_edition))
         try:
             it = self._describe("effect", effect.name)
             result = it.function(effect, **_carrier.read_args(it, effect.stored_args))
@@ -331,7 +331,7 @@ class App:
         def answer(end: dict[str, Any]) -> None:
             send(answers, {"id": request.id, **end})
 
-        effect, it = RunningEffect(request, self._rules(request.level)), None
+        effect, it = RunningEffect(request, self._rules(request.level, not request.without_edition)), None
         try:
             it = self._describe("effect", effect.name)
             args = _carrier.read_args(it, effect.stored_args)

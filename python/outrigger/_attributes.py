@@ -60,12 +60,12 @@ def read_refusal(name: str, detail: str, data: msgspec.Raw, scope: dict[str, Any
                           else read_value(_carrier(kind, at), bytes(json)))
         except Exception as problem:  # noqa: BLE001 (The class of an attribute can raise anything.)
             found.lost[at] = f"it does not fit the present type: {problem}"[:_MAX_TEXT]
+    if not is_strict:  # As in earlier releases, the attribute is missing, or is that of the class.
+        found.lost.clear()
     with contextlib.suppress(Exception):  # Its `__str__` may read what has not come.
         if not found.lost and str(error := _built(kind, detail, values)) == detail:
             return error
-    # Without the edition, `getattr` with a default goes on as in earlier releases.
-    failure = TypeError if is_strict else AttributeError
-    members = {at: _Unreadable(failure(f"the attribute {at} of {name} has not reached the workflow: {reason}"))
+    members = {at: _Unreadable(TypeError(f"the attribute {at} of {name} has not reached the workflow: {reason}"))
                for at, reason in found.lost.items() if at != "args"}
     own = type(kind.__name__, (kind,), {**members, "__str__": lambda _: detail, "_outrigger_lost": found.lost})
     return _built(own, detail, values)

@@ -70,6 +70,8 @@ class Differences:
             self._fix(sent, path, may_fix and not isinstance(sent, dict), "would arrive with other keys or items")
             if not isinstance(sent, dict):
                 return
+        if len(getattr(sent, "__dict__", ())) > len(own):
+            own, other = {**_derived(sent), **own}, {**_derived(read), **other}
         for at, it in own.items():
             came = other.get(at, it)
             if it is not came and ((kind := type(it)) not in _SIMPLE or kind is not type(came) or it != came):
@@ -148,13 +150,19 @@ def mended(value: Any, fixes: Iterable[Fix]) -> Any:
         object.__setattr__(value, _SET, set(inner[_SET][0][1]))
     if _PRIVATE in inner and (private := getattr(value, _PRIVATE, None)) is not None:
         private.update((path[0], untagged(json)) for path, json in inner[_PRIVATE])
-    parts = _parts(value) or {}
+    parts = {**_derived(value), **(_parts(value) or {})}
     changed = {at: mended(parts[at], own) for at, own in inner.items() if at in parts}
     if not changed:
         return value
-    if isinstance(value, (list, tuple, deque, set, frozenset, dict)):
-        parts = {**parts, **changed}
-        return getattr(value, "_make", type(value))(parts if isinstance(value, dict) and _has_names(value) else parts.values())
+    if isinstance(value, dict):  # It keeps its order, and a `defaultdict` its factory.
+        pairs = {at: (at, it) for at, it in changed.items()} if _has_names(value) else {parts[at][0]: it for at, it in changed.items()}
+        items = [pairs.get(key, (key, it)) for key, it in value.items()]
+        value.clear()
+        for key, it in items:
+            value[key] = it
+        return value
+    if isinstance(value, (list, tuple, deque, set, frozenset)):
+        return getattr(value, "_make", type(value))({**parts, **changed}.values())
     for at, new in changed.items():  # Also if it is frozen.
         (msgspec.structs.force_setattr if isinstance(value, msgspec.Struct) else object.__setattr__)(value, at, new)
     return value
@@ -173,6 +181,12 @@ def _parts(value: Any) -> dict[Any, Any] | None:
     if hasattr(value, "get_secret_value") or value.__class__.__eq__ is object.__eq__ and not isinstance(value, Enum):
         return getattr(value, "__dict__", None)
     return None
+
+
+def _derived(value: Any) -> dict[str, Any]:
+    """Returns the plain attributes of a dataclass, because `__post_init__` can have set some that are no fields."""
+    attributes = getattr(value, "__dict__", {}) if dataclasses.is_dataclass(value) else {}
+    return {name: it for name, it in attributes.items() if type(it) in _SIMPLE or type(it) in (float, Decimal, datetime)}
 
 
 def _has_names(value: dict[Any, Any]) -> bool:

@@ -92,12 +92,17 @@ class Attempt:
                  answer: Callable[[dict[str, Any]], None]) -> None:
         self.function, self.effect, self.args, self.answer = function, effect, args, answer
         self.timeout_ms, self.began = timeout_ms, time.monotonic()
-        self.threads: set[Future[Any]] = set()  # The calls that it has given to threads, and that have not ended.
+        # The calls that it has given to threads, and that have not ended. Each has the future that a task can await.
+        self.threads: dict[Future[Any], asyncio.Future[Any]] = {}
 
-    def fail(self, end: dict[str, Any]) -> None:
-        """Nothing can cancel a thread. So the attempt runs, and keeps its place, until its threads have ended."""
-        if running := next((it for it in self.threads.copy() if not it.done()), None):
-            running.add_done_callback(lambda _: self.fail(end))
+    def fail(self, end: dict[str, Any], has_timed_out: bool) -> None:
+        """Nothing can cancel a thread. So the attempt runs, and keeps its place, until the threads have ended for which it was waiting.
+
+        Any other thread may belong to a client that the effects share, and need never end.
+        """
+        left = (call for call, awaited in self.threads.copy().items() if has_timed_out or awaited.cancelled())
+        if running := next((it for it in left if not it.done()), None):
+            running.add_done_callback(lambda _: self.fail(end, has_timed_out))
         else:
             self.answer(end)
 
@@ -164,11 +169,12 @@ class ManyEffects:
             end = success(attempt.function, attempt.effect, task.result())
         except BaseException as error:  # noqa: BLE001 (Even SystemExit ends only its effect.)
             end = failure(attempt.effect, error, self._log)
-            if timer and task.cancelled() and time.monotonic() >= timer.when():
+            has_timed_out = timer is not None and time.monotonic() >= timer.when()
+            if has_timed_out and task.cancelled():
                 # The traceback stays, because it shows where the effect was waiting.
                 end["error"] = (f"TimeoutError: {attempt.effect.name} was cancelled after its timeout "
                                 f"of {attempt.timeout_ms} ms")
-            attempt.fail(end)
+            attempt.fail(end, has_timed_out)
         else:
             attempt.answer(end)
 
@@ -186,10 +192,11 @@ def _start_loop() -> asyncio.AbstractEventLoop:
 
     def run_in_executor(executor: Any, function: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
         call = (executor or default[-1]).submit(function, *args)
+        awaited = asyncio.wrap_future(call, loop=loop)
         if attempt := _attempt.get(None):
-            attempt.threads.add(call)
-            call.add_done_callback(attempt.threads.discard)
-        return asyncio.wrap_future(call, loop=loop)
+            attempt.threads[call] = awaited
+            call.add_done_callback(attempt.threads.pop)
+        return awaited
 
     def set_default_executor(executor: ThreadPoolExecutor) -> None:
         default[-1] = executor

@@ -87,7 +87,7 @@ class Flow:
         self._has_edition = has_edition
         self._changes: dict[str, bool] = {}  # The first answer for each name.
         self._changed_at: dict[str, int] = {}  # For a name whose answer has turned true: `_passed` at that time.
-        self._places: dict[str, object] = {}  # Where a name has got its first answer, if that was false.
+        self._places: dict[str, list[int]] = {}  # The earliest place in the code at which a name has got the answer false.
         self._unawaited: dict[Step[Any], bool] = {}
 
     @property
@@ -153,7 +153,7 @@ class Flow:
     def changed(self, name: str) -> bool:
         """False for a workflow that had passed this place before the code had this call.
 
-        With the edition, each round of a loop asks anew. Other places get the latest answer for this name.
+        With the edition, each round of a loop asks anew. Later places in the code get the answer of the earliest place.
         """
         journal, is_at_end = self._journal, self._passed == len(self._journal.waits)
         is_new = self._changes.setdefault(name, name in journal.changes or is_at_end)
@@ -162,8 +162,10 @@ class Flow:
         if self._has_edition or name in journal.changed_at:
             place = _place()
             has_come = self._passed >= journal.changed_at[name] if name in journal.changed_at else is_at_end
-            if self._places.setdefault(name, place) == place and has_come:
-                self._changed_at[name] = self._passed
+            if place <= self._places.setdefault(name, place):  # Only a new round comes back to there.
+                self._places[name] = place
+                if has_come:
+                    self._changed_at[name] = self._passed
         return name in self._changed_at
 
     def again(self, /, *args: Any, **kwargs: Any) -> Step[NoReturn]:
@@ -171,10 +173,10 @@ class Flow:
         return Step(self, "again", None, args, kwargs)
 
 
-def _place() -> object:
-    """Returns the lines that all callers are at."""
+def _place() -> list[int]:
+    """Returns the lines that all callers are at, the outermost first. So places compare by their order in the code."""
     frame, lines = sys._getframe(1).f_back, []
     while frame:
-        lines.append((frame.f_code, frame.f_lineno))
+        lines.append(frame.f_lineno)
         frame = frame.f_back
-    return lines
+    return lines[::-1]

@@ -106,9 +106,9 @@ class Sandbox(Caller):
 
     def finish(self, effect: Effect, result: object = None, error: str | None = None) -> None:
         """Ends an effect, as if it had returned `result`, or was given up with `error`."""
-        if all(it["id"] != effect.id for it in self._last["effects"]):
+        if not (found := next((it for it in self._last["effects"] if it["id"] == effect.id), None)):
             raise ValueError(f"{effect} does not wait")
-        rules = self._app._rules(LEVEL_OF_EDITIONS)
+        rules = self._app._rules(LEVEL_OF_EDITIONS, not found.get("without_edition"))
         text = _carrier.write_result(self._effect(effect.name), result, rules).decode() if error is None else None
         self._order(finish={"effect": effect.id, "result": text, "error": error})
 

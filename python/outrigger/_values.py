@@ -57,7 +57,7 @@ class Values:
             return self._time(value)
         if hasattr(value, "get_secret_value"):
             return self.to_sql(value.get_secret_value())
-        plain = msgspec.to_builtins(value, enc_hook=as_stored_whole if self.is_whole else as_stored)
+        plain = msgspec.to_builtins(value, enc_hook=as_stored_whole if self.is_strict else as_stored)
         if isinstance(plain, (list, tuple, dict)):
             check_finite(value)
             if self.is_strict:

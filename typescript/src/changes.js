@@ -9,7 +9,7 @@ class Changes {
   #program;
   /** The first answer for each name. @type {Map<string, boolean>} */
   #first = new Map();
-  /** For each name that a later round of a loop can turn true: where it was first asked. @type {Map<string, string>} */
+  /** For each name that a later round of a loop can turn true: the earliest place that has asked. @type {Map<string, number[]>} */
   #places = new Map();
   /** For each name that has turned true: how many waits had been passed. @type {Map<string, number>} */
   #turned = new Map();
@@ -30,10 +30,16 @@ class Changes {
       const canTurn = hasTurned || (this.#program.edition && this.#program.hasNewRules);
       this.#first.set(name, isNew);
       if (!isNew && canTurn) this.#places.set(name, placeOfCall());
-    } else if (isDue && this.#places.has(name) && this.#places.get(name) === placeOfCall()) {
-      // Only the first place decides, so that all places of one round get the same answer.
-      this.#places.delete(name);
-      this.#turned.set(name, passed);
+    } else if (this.#places.has(name)) {
+      // Only a new round comes back to the earliest place. So all places of one round get the same answer.
+      const place = placeOfCall();
+      if (!isAfter(place, this.#places.get(name) ?? [])) {
+        this.#places.set(name, place);
+        if (isDue) {
+          this.#places.delete(name);
+          this.#turned.set(name, passed);
+        }
+      }
     }
     return this.#turned.has(name) || this.#first.get(name) === true;
   }
@@ -46,12 +52,18 @@ class Changes {
   }
 }
 
-/** It has the columns, because a minified bundle has few lines. */
+/** Returns where all callers are, the outermost first. It has the columns, because a minified bundle has few lines. */
 function placeOfCall() {
   return callersOf(Changes.prototype.answer, MAX_FRAMES)
     .filter((it) => it.getLineNumber())
-    .map((it) => `${it.getFileName()}:${it.getLineNumber()}:${it.getColumnNumber()}`)
-    .join();
+    .reverse()
+    .flatMap((it) => [it.getLineNumber() ?? 0, it.getColumnNumber() ?? 0]);
+}
+
+/** @param {number[]} place @param {number[]} other */
+function isAfter(place, other) {
+  const at = place.findIndex((it, index) => it !== other[index]);
+  return at >= 0 && !(place[at] < other[at]);
 }
 
 module.exports = { Changes };

@@ -102,10 +102,9 @@ async function attempt({ it, args, stop }, request, report) {
   } catch (error) {
     program.enter(request);
     const errors = membersOf(error, program.hasNewRules ? MAX_NESTING : 0);
-    const refusal = errors.find(givesUp);
-    if (!refusal) return failure(error, report(error));
-    for (const other of errors) if (!givesUp(other)) report(other);
-    return { result: { refused: toReason(refusal.message) } };
+    // With `Promise.any`, one way that can still succeed is enough.
+    if (!errors.length || !errors.every(givesUp)) return failure(error, report(error));
+    return { result: { refused: toReason(errors[0].message) } };
   } finally {
     stop.end();
   }

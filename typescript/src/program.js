@@ -60,11 +60,11 @@ class Program {
     this.refusals = refusals;
   }
 
-  /** Follows the rules of a request's level. @param {{ level?: number, workflow?: any }} request */
-  enter({ level = 0, workflow }) {
+  /** Follows the rules of a request's level. @param {{ level?: number, workflow?: any, without_edition?: boolean }} request */
+  enter({ level = 0, workflow, without_edition: isOfOlderWorkflow }) {
     this.hasNewRules = level >= LEVEL_OF_EDITION;
     // A workflow keeps the rules with which it began.
-    this.isStrict = Boolean(this.edition && (!workflow || workflow.edition));
+    this.isStrict = Boolean(this.edition && !isOfOlderWorkflow && (!workflow || workflow.edition));
   }
 
   /** Refuses with the edition. A program without it may work today, so it gets a warning. @param {string} [problem] */

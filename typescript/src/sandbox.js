@@ -87,9 +87,9 @@ class Sandbox {
   /** @param {{ id: string }} effect @param {{ result?: unknown, error?: string }} end */
   finish(effect, end = {}) {
     checkOptions('finish', end, ['result', 'error']);
-    const { id, name } = this.#last.effects.find(({ id }) => id === effect?.id) ?? {};
+    const { id, name, ...terms } = this.#last.effects.find(({ id }) => id === effect?.id) ?? {};
     if (!id) throw new TypeError('this effect does not wait: take one from effects()');
-    this.#program.enter({ level: LEVEL_OF_EDITION });
+    this.#program.enter({ ...terms, level: LEVEL_OF_EDITION });
     const result =
       end.error === undefined
         ? this.#program.find(name, 'effect').storeResult(end.result)

@@ -30,6 +30,7 @@ const PROGRAM = `const { App, Refused } = require('outrigger');
   app.effect('alone', { tries: 1 }, (it) => [Object.keys(it), it.signal.aborted]);
   app.effect('date', () => new Date());
   app.effect('any', () => Promise.any([new Error('bug'), new Refused('no')].map((it) => Promise.reject(it))));
+  app.effect('none', () => Promise.any([new Refused('no'), new Refused('nor')].map((it) => Promise.reject(it))));
   app.run();`;
 const OPTIONS = { timeout: 60_000 };
 
@@ -145,12 +146,13 @@ test('result that cannot be stored does not give the effect up', OPTIONS, async 
   assert.match((await answer()).result.refused, /^done, but/);
 });
 
-test('refusal inside an AggregateError gives the effect up', OPTIONS, async (t) => {
-  const { child, send, answer } = start(t);
+test('AggregateError gives the effect up only if all are refusals', OPTIONS, async (t) => {
+  const { send, answer } = start(t);
   send(request('perform', 'any'));
+  assert.match((await answer()).error, /AggregateError/);
+  send(request('perform', 'none'));
   assert.deepEqual(await answer(), { result: { refused: 'no' } });
-  assert.match(`${await once(child.stderr, 'data')}`, /Error: bug/);
-  send(request('perform', 'any', { level: 12 }));
+  send(request('perform', 'none', { level: 12 }));
   assert.match((await answer()).error, /AggregateError/);
 });
 

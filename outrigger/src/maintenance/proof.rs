@@ -18,14 +18,11 @@ use super::trial::Trial;
 use crate::commands::print;
 use crate::control::Description;
 
-const ADVICE: &str = "Keep the old way for the workflows that have passed this place:
+const ADVICE: &str = "Keep the old way for the workflows that have passed this place: put the new steps under an `if` with the condition
 
-    if flow.changed(\"a-name-for-this-change\"):
-        …the new steps…
-    else:
-        …the old steps…
+    flow.changed(\"a-name-for-this-change\")
 
-If you have deleted such an `if`, it is still needed. Or let a workflow rest with `outrigger workflows park ID`. With `upgrade --force`, those that do not fit fail when they wake, and are kept.";
+and the old steps under its `else`. If you have deleted such an `if`, it is still needed. Or let a workflow rest with `outrigger workflows park ID`. With `upgrade --force`, those that do not fit fail when they wake, and are kept.";
 
 /// Prints what the proof has found. The trial has the state at the start of `history`, and has applied nothing since.
 pub(super) async fn run(

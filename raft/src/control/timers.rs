@@ -305,8 +305,8 @@ impl Timers {
             warnings.push(format!("timers and effects wait for level {LEVEL}: upgrade all nodes"));
         }
         if self.restless_since_ms.is_some_and(|since_ms| now_ms >= since_ms + RESTLESS_MS) {
-            let restless = "the program is woken without a pause: very many timers are due, or \
-                            each one sets the next without a delay";
+            let restless = "the program is woken without a pause: very many timers are due, each one sets \
+                            the next without a delay, or a workflow calls command after command";
             warnings.push(restless.to_owned());
         }
         let problem = self.problem.iter();

@@ -88,7 +88,16 @@ impl<L: Launcher> Performer for EffectWorkers<L> {
     ) -> Receiver<Attempt> {
         let (end, ended) = mpsc::sync_channel(1);
         let finish = Box::new(move |it: Ended| drop(end.send(it.attempt)));
-        self.begin_job(Job { effect, attempt, owner, version, level: None, stop: None, finish });
+        self.begin_job(Job {
+            effect,
+            attempt,
+            owner,
+            version,
+            level: None,
+            without_edition: false,
+            stop: None,
+            finish,
+        });
         ended
     }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use protocol::level::Level;
 use protocol::machine::versions::Version;
+use serde::Serialize;
 
 use super::message::Answer;
 use super::running::attempt_of;
@@ -25,8 +26,9 @@ pub struct Job {
     pub(crate) attempt: u32,
     pub(crate) owner: Attachment,
     pub(crate) version: Option<Version>,
-    /// These two are only for a program with tables.
+    /// These three are only for a program with tables.
     pub(crate) level: Option<Level>,
+    pub(crate) without_edition: bool,
     pub(crate) stop: Option<Arc<Stop>>,
     pub(crate) finish: Box<dyn FnOnce(Ended) + Send>,
 }
@@ -36,9 +38,21 @@ impl Job {
         self.stop.as_ref().is_some_and(|it| it.is_set())
     }
 
-    pub(super) fn stop_file(&self) -> Option<&str> {
-        self.stop.as_ref()?.file.to_str()
+    pub(super) fn terms(&self) -> Terms<'_> {
+        let stop_file = self.stop.as_ref().and_then(|it| it.file.to_str());
+        Terms { level: self.level, without_edition: self.without_edition, stop_file }
     }
+}
+
+/// What a program with tables is told beside the effect.
+#[derive(Serialize)]
+pub(crate) struct Terms<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    level: Option<Level>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    without_edition: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stop_file: Option<&'a str>,
 }
 
 /// The limits of an effect that shares its process.

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::frame::{self, ApplyFrame};
+use super::job::Terms;
 
 /// Longest line of a program (16 MiB).
 pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
@@ -128,10 +129,8 @@ pub(crate) enum Request<'a> {
         #[serde(skip)]
         effect: &'a Bytes,
         attempt: u32,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        level: Option<u16>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        stop_file: Option<&'a str>,
+        #[serde(flatten)]
+        terms: Terms<'a>,
     },
     Snapshot {
         file: &'a str,

@@ -140,8 +140,7 @@ impl<C: Conversation> Running<C> {
         let request = Request::Perform {
             effect: &Bytes::from(json),
             attempt: job.attempt,
-            level: job.level,
-            stop_file: job.stop_file(),
+            terms: job.terms(),
         };
         let id = self.new_id();
         self.exchange("perform", id, &request.encode(self.encoding, id), time)

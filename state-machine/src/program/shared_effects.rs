@@ -20,6 +20,8 @@ use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use protocol::machine::versions::Version;
+
 use self::crew::{Crew, News};
 use super::error::ProgramError;
 use super::instance::Open;
@@ -44,6 +46,8 @@ pub(crate) struct SharedEffects<L: Launcher> {
     directory: PathBuf,
     open: Arc<Open<L>>,
     apart: Apart,
+    /// Of the last job. A new version begins in one process again.
+    version: Option<Version>,
     /// By the name of their function. The common crew has none.
     crews: BTreeMap<Option<String>, SyncSender<News>>,
 }
@@ -53,7 +57,7 @@ impl<L: Launcher> SharedEffects<L> {
     pub(crate) fn new(directory: PathBuf, open: Arc<Open<L>>) -> Self {
         kill_all(&directory);
         drop(fs::remove_dir_all(directory.join(STOPS)));
-        Self { directory, open, apart: Apart::default(), crews: BTreeMap::new() }
+        Self { directory, open, apart: Apart::default(), version: None, crews: BTreeMap::new() }
     }
 
     /// Returns the means to stop the next attempt at this effect, in whichever process it runs.
@@ -66,6 +70,9 @@ impl<L: Launcher> SharedEffects<L> {
 
     /// If the thread cannot take the job, it is dropped. Its receiver then says that the attempt was lost.
     pub(crate) fn begin(&mut self, job: Job, limits: Limits) {
+        if std::mem::replace(&mut self.version, job.version) != job.version {
+            locked(&self.apart).clear();
+        }
         let name = locked(&self.apart).get(&job.effect.name).cloned();
         match self.crew(name) {
             Ok(crew) => drop(crew.try_send(News::Job(Box::new(job), limits))),

@@ -213,6 +213,7 @@ impl<'a, M: Manner> Step<'a, M> {
             outcome: None,
             level,
             workflow: None,
+            without_edition: false,
             cause: None,
             remarks: OnceCell::new(),
         }

@@ -121,6 +121,7 @@ impl Reader {
                 outcome: None,
                 level: None,
                 workflow: None,
+                without_edition: false,
                 cause: None,
                 remarks: OnceCell::new(),
             };

@@ -79,6 +79,9 @@ pub(crate) struct Run<'a> {
     /// The journal of the workflow that is replayed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) workflow: Option<&'a workflows::Workflow>,
+    /// Whether it is a step of a workflow that has begun without an edition.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) without_edition: bool,
     /// Of the work that it plans. A command has none: that of its entry applies.
     #[serde(skip)]
     pub(super) cause: Option<&'a str>,

@@ -280,7 +280,15 @@ impl Simulation<'_> {
         let effects = self.tables.effects(Position::default(), usize::MAX)?;
         // As text, so that no number changes.
         let text = |it: &RawValue| it.get().to_owned();
-        let effects: Vec<_> = effects.iter().map(|it| json!({"id": id_for_receiver(it), "name": it.name, "time_ms": it.time_ms, "args": text(&it.data)})).collect();
+        let describe = |it: &Effect| {
+            let terms =
+                self.tables.terms_of_effect(Position::of(&it.id).unwrap_or_default(), 1, 0)?;
+            let (id, args, is_older) = (id_for_receiver(it), text(&it.data), terms.without_edition);
+            Ok(
+                json!({"id": id, "name": it.name, "time_ms": it.time_ms, "args": args, "without_edition": is_older}),
+            )
+        };
+        let effects: Vec<_> = effects.iter().map(describe).collect::<Result<_, MachineError>>()?;
         let failed = self.tables.timers(&Selection::first(0, MAX_LISTED))?.failed;
         Ok(
             json!({kind: String::from_utf8_lossy(bytes), "effects": effects, "failed": failed, "time_ms": self.time_ms}),

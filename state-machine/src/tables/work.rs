@@ -68,6 +68,7 @@ pub(super) struct Task {
 }
 
 /// What an attempt at an effect must know beyond the effect.
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct EffectTerms {
     /// For its receiver, if that is not the id for operators.
     pub(crate) id: Option<String>,
@@ -79,6 +80,8 @@ pub(crate) struct EffectTerms {
     pub(crate) has_reader: bool,
     /// From level 13 on. Below it, an effect with a result that cannot be used is given up.
     pub(crate) level: Option<Level>,
+    /// Whether it is a step of a workflow that has begun without an edition.
+    pub(crate) without_edition: bool,
     sizes: Sizes,
 }
 
@@ -306,7 +309,8 @@ pub(super) fn next_due(sql: &Sql) -> Result<Option<u64>> {
 }
 
 /// Removes the next timer that is due at this entry. Those that the entry has set are last, and wait.
-/// `with_replays`: also one that only goes on with a workflow for which an earlier entry had no time.
+/// `with_replays`: also one that only goes on with a workflow for which an earlier entry had no time. Otherwise it looks
+/// past as many of those as an entry would fire.
 pub(super) fn take_due(
     sql: &Sql,
     index: u64,
@@ -316,8 +320,8 @@ pub(super) fn take_due(
     let first = if with_replays || !sql.has_workflows() {
         "SELECT entry, number FROM outrigger_work WHERE at_ms <= ? ORDER BY at_ms, entry, number LIMIT 1"
     } else {
-        "SELECT entry, number FROM outrigger_work WHERE at_ms <= ? AND (workflow IS NULL OR step IS NOT NULL) \
-         ORDER BY at_ms, entry, number LIMIT 1"
+        "SELECT entry, number FROM (SELECT at_ms, entry, number, workflow, step FROM outrigger_work WHERE at_ms <= ? \
+         ORDER BY at_ms, entry, number LIMIT 1000) WHERE workflow IS NULL OR step IS NOT NULL LIMIT 1"
     };
     let first = sql.own(first)?.query_one([time_ms.cast_signed()], position_of).optional()?;
     first.filter(|at| at.0 < index).map_or(Ok(None), |at| take(sql, at, false))
@@ -468,7 +472,11 @@ impl Tables {
         now_ms: u64,
     ) -> Result<EffectTerms, MachineError> {
         let select = "SELECT * FROM outrigger_effects WHERE entry = ? AND number = ?";
-        let read = |row: &Row<'_>| {
+        // Until the first entry of level 13 is committed, the name means the column of the outer query.
+        let is_older = "SELECT (SELECT edition FROM outrigger_workflows WHERE id = ?) IS NULL FROM (SELECT NULL AS edition)";
+        let read = |sql: &Sql, row: &Row<'_>| {
+            let workflow: Option<String> = newer(row, 9)?;
+            let is_older = |id: &String| sql.own(is_older)?.query_one([id], |row| row.get(0));
             let (tries, give_up_ms): (Option<u32>, Option<i64>) = (row.get(5)?, row.get(6)?);
             let is_last_try = tries.is_some_and(|it| it <= number)
                 || give_up_ms.is_some_and(|it| it <= now_ms.cast_signed());
@@ -476,12 +484,13 @@ impl Tables {
                 id: newer(row, 8)?,
                 is_last_try,
                 is_withdrawn: newer::<bool>(row, 11)?.is_some(),
-                has_reader: newer::<String>(row, 7)?.or(newer(row, 9)?).is_some(),
+                has_reader: newer::<String>(row, 7)?.is_some() || workflow.is_some(),
+                without_edition: workflow.as_ref().map_or(Ok(false), is_older)?,
                 level: self.sql.has_editions().then(|| self.level.max(EDITIONS_LEVEL)),
                 sizes: Sizes::of(&self.sql),
             })
         };
-        self.committed(|sql| sql.own(select)?.query_one(key(at), read))
+        self.committed(|sql| sql.own(select)?.query_one(key(at), |row| read(sql, row)))
             .map_err(failure("reading an effect"))
     }
 

@@ -48,6 +48,8 @@ struct Count {
     stop: Weak<Stop>,
     /// The version of the last call, and why its result cannot be used.
     unusable: (Option<Version>, Arc<OnceLock<String>>),
+    /// Whether the function of an earlier version has returned.
+    has_happened: bool,
 }
 
 /// What is left to do when an attempt ends.
@@ -161,9 +163,13 @@ impl Tries {
         );
         count.stop = stop.as_ref().map(Arc::downgrade).unwrap_or_default();
         if count.unusable.0 != version {
+            count.has_happened |= count.unusable.1.get().is_some();
             count.unusable = (version, Arc::default());
         }
-        let ((end, ended), level) = (mpsc::sync_channel(1), terms.level);
+        terms.is_last_try &= !count.has_happened;
+        let ((end, ended), EffectTerms { level, without_edition, .. }) =
+            (mpsc::sync_channel(1), &terms);
+        let (level, without_edition) = (*level, *without_edition);
         let ending = Ending {
             tries: Arc::clone(&tries),
             unusable: Arc::clone(&count.unusable.1),
@@ -190,7 +196,16 @@ impl Tries {
                     }
                 });
             let finish = Box::new(|ended| ending.finish(ended));
-            let job = Job { effect, attempt: number, owner, version, level, stop, finish };
+            let job = Job {
+                effect,
+                attempt: number,
+                owner,
+                version,
+                level,
+                without_edition,
+                stop,
+                finish,
+            };
             match limits {
                 Some(limits) => shared.begin(job, limits),
                 None => program.begin_job(job),

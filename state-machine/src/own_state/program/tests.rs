@@ -416,6 +416,7 @@ fn outcome_of_an_effect_fits_into_a_line_of_the_program() {
         owner,
         version: None,
         level: None,
+        without_edition: false,
         stop: None,
         finish,
     };

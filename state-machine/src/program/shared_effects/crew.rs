@@ -21,7 +21,7 @@ use crate::machine::{Attachment, Effect, MachineError};
 use crate::mutex::locked;
 use crate::program::error::ProgramError;
 use crate::program::instance::{Instance, Open};
-use crate::program::job::{Ended, Job, Limits, Reach};
+use crate::program::job::{Ended, Job, Limits, Reach, Terms};
 use crate::program::launcher::Launcher;
 use crate::program::limits::{CHECK_INTERVAL, EFFECT_FACTOR};
 use crate::program::lock::{self, LOCK_FILE};
@@ -55,10 +55,8 @@ struct Begin<'a> {
     effect: &'a Effect,
     attempt: u32,
     timeout_ms: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    level: Option<u16>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    stop_file: Option<&'a str>,
+    #[serde(flatten)]
+    terms: Terms<'a>,
 }
 
 pub(super) struct Crew<L: Launcher> {
@@ -141,13 +139,13 @@ impl<L: Launcher> Crew<L> {
                 Ok(News::Interrupt(_is_working)) => self.interrupt("its node has stopped leading"),
                 Ok(News::Stop(_is_working)) => return self.stop(),
                 Err(RecvTimeoutError::Disconnected) => return self.stop(),
-                Err(RecvTimeoutError::Timeout) => {}
+                // Only without further news, because that can be an interruption.
+                Err(RecvTimeoutError::Timeout) => self.begin_due(),
             }
             if checked.elapsed() >= CHECK_INTERVAL {
                 self.check();
                 checked = Instant::now();
             }
-            self.begin_due();
         }
     }
 
@@ -176,9 +174,12 @@ impl<L: Launcher> Crew<L> {
         while self.waiting.wait(Instant::now()) == Some(Duration::ZERO)
             && let Some((Job { owner, version, .. }, _)) = self.waiting.any()
         {
-            let (owner, version) = (*owner, *version);
+            let (owner, version, started) = (*owner, *version, self.started);
             if let Err(why) = self.prepare(&owner, version) {
                 return self.drop_waiting(&why.to_string(), |_| true);
+            }
+            if self.started != started {
+                return;
             }
             match self.waiting.take_due(Instant::now()) {
                 Some((job, _)) if job.is_stopped() => {
@@ -196,15 +197,9 @@ impl<L: Launcher> Crew<L> {
         let worker = &mut self.workers[at];
         let timeout = limits.timeout.unwrap_or(EFFECT_FACTOR * worker.program.answer_limit());
         let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-        let Job { effect, attempt, level, .. } = &job;
-        let request = Begin {
-            op: "begin",
-            effect,
-            attempt: *attempt,
-            timeout_ms,
-            level: *level,
-            stop_file: job.stop_file(),
-        };
+        let Job { effect, attempt, .. } = &job;
+        let request =
+            Begin { op: "begin", effect, attempt: *attempt, timeout_ms, terms: job.terms() };
         let mut json = serde_json::to_vec(&request).expect("strings and numbers can be encoded");
         // In JSON, they can only be white space.
         json.retain(|byte| *byte != b'\n' && *byte != b'\r');

@@ -27,6 +27,7 @@ impl<M: Manner> Step<'_, M> {
                 "there is no workflow {id:?}; `outrigger workflows` lists them"
             )));
         };
+        self.budget.is_for_replays = true;
         let keep_ms = workflows::keep_ms(self.tables, &name);
         let (mut agent, mut is_unread) = (self.agent(), false);
         match (action, state) {

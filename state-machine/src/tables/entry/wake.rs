@@ -26,7 +26,7 @@ const MAX_READ_BYTES: usize = 72 << 20;
 /// What an entry may still spend on replays.
 #[derive(Default)]
 pub(super) struct Budget {
-    /// Whether it only wakes the tables.
+    /// Whether it only wakes the tables, or an operator waits to hear what a workflow does.
     pub(super) is_for_replays: bool,
     spent_bytes: usize,
 }
@@ -37,8 +37,12 @@ impl Budget {
         self.is_for_replays && self.spent_bytes < REPLAYED_BYTES
     }
 
+    fn has_room(&self, bytes: usize) -> bool {
+        self.takes_any() || self.spent_bytes + bytes <= REPLAYED_BYTES
+    }
+
     fn spend(&mut self, bytes: usize) -> bool {
-        let has_room = self.takes_any() || self.spent_bytes + bytes <= REPLAYED_BYTES;
+        let has_room = self.has_room(bytes);
         self.spent_bytes += if has_room { bytes } else { 0 };
         has_room
     }
@@ -83,8 +87,11 @@ impl<M: Manner> Step<'_, M> {
     /// Lets a halted workflow go on. No proof has looked at it, so it is replayed even if it still waits.
     pub(super) fn retry(&mut self, id: &str, task: Option<Task>) -> Result<bool, M::Stop> {
         self.agent().resume(id)?;
-        if let Some(workflow) =
-            Workflow::running(&self.tables.sql, id)?.filter(|it| it.open_wait().is_some())
+        // A long journal that does not fit fails when its wait ends.
+        if workflows::weigh(&self.tables.sql, id)?
+            .is_some_and(|(_, bytes)| bytes <= MAX_READ_BYTES && self.budget.has_room(bytes))
+            && let Some(workflow) =
+                Workflow::running(&self.tables.sql, id)?.filter(|it| it.open_wait().is_some())
             && let Err(unfit) = workflow.judge(self.replay(&workflow)?)
         {
             return self.fail(id, &workflow.name, task, unfit.to_string()).map(|()| true);
@@ -231,8 +238,12 @@ impl<M: Manner> Step<'_, M> {
     ) -> Result<Result<Outcome, Halt>, M::Stop> {
         let (work, cause) =
             (format!("{}, step {number}", workflow.id), workflow.cause_of(number, &[], name, args));
-        let run =
-            Run { work: Some(&work), cause: Some(&cause), ..self.new_run(Kind::Step, name, args) };
+        let run = Run {
+            work: Some(&work),
+            cause: Some(&cause),
+            without_edition: workflow.edition.is_none(),
+            ..self.new_run(Kind::Step, name, args)
+        };
         let fails = |error| Halt::Fails(format!("step {number}, the call of {name}: {error}"));
         Ok(match self.run(&run)? {
             End::Value(value) => Ok(Ok(String::from_utf8_lossy(&value).into_owned())),

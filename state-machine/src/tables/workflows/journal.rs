@@ -29,7 +29,7 @@ pub(crate) struct Workflow {
     pub(crate) args: Box<RawValue>,
     started_ms: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
-    edition: Option<u16>,
+    pub(crate) edition: Option<u16>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_child: bool,
     /// The changes at which it has taken the new way.
@@ -263,6 +263,9 @@ impl Workflow {
             .map(|it| (&*it.name, it.args.get()))
             .chain(new.iter().map(|it| (&*it.name, it.args().get())));
         let args = causes::as_asked(args.get());
+        // The beginning is enough to tell most apart, and reading them all would take quadratic time.
+        let start = args.strip_suffix('}').unwrap_or_default();
+        let earlier = earlier.filter(|it| it.1.starts_with(start));
         let count = earlier.filter(|it| it.0 == name && causes::as_asked(it.1) == args).count();
         causes::hash(&[&self.cause, &count.to_string(), name, &args])
     }

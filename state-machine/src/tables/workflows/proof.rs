@@ -193,6 +193,7 @@ fn replay(
         outcome: None,
         level: Some(protocol::internal::WORKFLOWS_LEVEL.max(tables.level)),
         workflow: Some(workflow),
+        without_edition: false,
         cause: None,
         remarks: OnceCell::new(),
     };
