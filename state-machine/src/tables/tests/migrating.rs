@@ -89,3 +89,18 @@ fn files_of_migrations_run_by_their_numbers() {
     assert!(read(&[("11.sql", b"\xff\xfe")]).contains("not UTF-8"));
     assert!(read(&[("11.sql", b""), ("011.sql", b"")]).contains("no other one has"));
 }
+
+/// Found from outside: it was a success without tables.
+#[test]
+fn state_before_the_first_migration_has_no_export() {
+    let mut node = Node::new();
+    let [body, to] = ["body", "export"].map(|it| node.directory.path().join(it));
+    for has_migrated in [false, true] {
+        std::fs::write(&body, bytes(node.tables.snapshot())).unwrap();
+        std::fs::write(&to, "").unwrap();
+        let exported = export(&body, &to);
+        assert_eq!(matches!(exported, Err(ExportError::NotMigrated)), !has_migrated);
+        assert_eq!(exported.is_ok(), has_migrated);
+        node.run(json!([]));
+    }
+}
