@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use protocol::level::Level;
 use protocol::machine::versions::Version;
-use serde::Serialize;
 
-use super::message::Answer;
+use super::message::{Answer, Terms};
 use super::running::attempt_of;
 use crate::machine::{Attachment, Attempt, Effect};
 
@@ -42,17 +41,6 @@ impl Job {
         let stop_file = self.stop.as_ref().and_then(|it| it.file.to_str());
         Terms { level: self.level, without_edition: self.without_edition, stop_file }
     }
-}
-
-/// What a program with tables is told beside the effect.
-#[derive(Serialize)]
-pub(crate) struct Terms<'a> {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    level: Option<Level>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    without_edition: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    stop_file: Option<&'a str>,
 }
 
 /// The limits of an effect that shares its process.

@@ -17,10 +17,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::frame::{self, ApplyFrame};
-use super::job::Terms;
+pub(super) use crate::tables::MAX_LINE_BYTES;
 
-/// Longest line of a program (16 MiB).
-pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
 /// The protocol versions of this build: lowest and highest.
 pub(super) const PROTOCOL: [u64; 2] = [1, 1];
 
@@ -93,6 +91,17 @@ impl From<Position> for LogId {
     fn from(Position { index, term }: Position) -> Self {
         LogId { term, index }
     }
+}
+
+/// What a program with tables is told beside an effect.
+#[derive(Serialize)]
+pub(crate) struct Terms<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) level: Option<u16>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) without_edition: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) stop_file: Option<&'a str>,
 }
 
 /// A request other than `apply` (see [`ApplyRequest`]). Serde skips the raw bytes. `encode` adds

@@ -7,13 +7,12 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use protocol::machine::CommandResult;
-use protocol::machine::agenda::Attempt;
+use protocol::machine::agenda::{Attempt, Effect};
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 
 use super::error::ProgramError;
-use super::job::Job;
-use super::message::{Answer, AnyText, Encoding, MAX_LINE_BYTES, Message, Request};
+use super::message::{Answer, AnyText, Encoding, MAX_LINE_BYTES, Message, Request, Terms};
 use crate::attachment::Attachment;
 use crate::tables::Declaration;
 use crate::versions::Workplace;
@@ -133,15 +132,16 @@ impl<C: Conversation> Running<C> {
         self.conversation.borrow_mut().ask_late(op, id, &request.encode(self.encoding, id), limit)
     }
 
-    pub(super) fn perform(&self, job: &Job, time: Duration) -> Result<Answer, ProgramError> {
-        let mut json = serde_json::to_vec(&job.effect).expect("strings and numbers can be encoded");
+    pub(super) fn perform(
+        &self,
+        (effect, attempt): (&Effect, u32),
+        terms: Terms<'_>,
+        time: Duration,
+    ) -> Result<Answer, ProgramError> {
+        let mut json = serde_json::to_vec(effect).expect("strings and numbers can be encoded");
         // In JSON, they can only be white space. A list in a frame may have them.
         json.retain(|byte| *byte != b'\n' && *byte != b'\r');
-        let request = Request::Perform {
-            effect: &Bytes::from(json),
-            attempt: job.attempt,
-            terms: job.terms(),
-        };
+        let request = Request::Perform { effect: &Bytes::from(json), attempt, terms };
         let id = self.new_id();
         self.exchange("perform", id, &request.encode(self.encoding, id), time)
     }

@@ -117,7 +117,7 @@ pub use self::queries::WARNINGS_QUERY;
 pub(crate) use self::queries::{Reader, query_failed, unavailable};
 pub(crate) use self::repeat::repeat;
 pub(crate) use self::run::{
-    Broken, End, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run, Said, request,
+    Broken, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run, Said, request,
 };
 use self::sql::{Sql, failure};
 use self::syncs::Syncer;

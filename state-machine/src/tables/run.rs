@@ -29,6 +29,8 @@ use crate::machine::Position;
 
 /// Time for a query.
 pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
+/// Longest line of a program (16 MiB).
+pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
 /// After the time of a run, a program has this long to end it.
 const GRACE: Duration = Duration::from_secs(1);
 /// The reply to a list of requests gets no further answer from this size on (1 MiB). The program sends the rest again.

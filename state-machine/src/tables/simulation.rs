@@ -16,13 +16,12 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use super::run::{Said, error_reply, request};
+use super::run::{MAX_LINE_BYTES, Said, error_reply, request};
 use super::sql::Failure;
 use super::workflows;
 use super::writes::Journal;
 use super::{Broken, Declaration, End, Fault, Reader, Remarks, Reply, Rules, Run, Tables};
 use crate::machine::{CommandResult, Effect, Entry, Event, MachineError, Position};
-use crate::program::message::MAX_LINE_BYTES;
 
 /// A debugger may hold the test.
 const LIMIT: Duration = Duration::from_hours(1);

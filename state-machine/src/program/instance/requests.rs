@@ -132,7 +132,11 @@ impl<L: Launcher> Instance<L> {
     /// Makes this process perform an effect. After an error, it must not be used again.
     pub(crate) fn attempt(&self, job: &Job) -> Result<Ended, MachineError> {
         let running = self.running()?;
-        let answer = running.perform(job, EFFECT_FACTOR * self.answer_limit)?;
+        let answer = running.perform(
+            (&job.effect, job.attempt),
+            job.terms(),
+            EFFECT_FACTOR * self.answer_limit,
+        )?;
         if running.tables.is_some() {
             return Ok(Ended::of(answer));
         }

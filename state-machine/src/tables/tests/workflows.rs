@@ -311,7 +311,7 @@ fn workflow_that_began_at_level_12_goes_on_with_the_larger_steps_of_level_13() {
     let ran = run(&mut leader, &[twice, json!([large]), json!([{"send": "Go", "to": "a"}])]);
     commit_on_all([&mut leader, &mut copy], &ran);
     assert!(!results(&ran)[1].contains("KiB"));
-    assert_eq!((copy.values(), states(&copy)), ("[[1],[2]]".to_owned(), vec!["done".to_owned()]));
+    assert_eq!((leader.values(), states(&copy)), ("[[1],[2]]".to_owned(), vec!["done".to_owned()]));
 }
 
 #[test]
