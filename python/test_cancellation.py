@@ -118,7 +118,9 @@ def test_cancellation_during_all_is_delivered_once_and_compensated(shop_with: An
 @pytest.mark.parametrize("edition", [None, 2027])
 def test_cancellation_during_the_last_step_comes_too_late(shop_with: Any, edition: int | None) -> None:
     shop = shop_with("await flow.effect(charge, order)", edition=edition).start()
+    assert not shop.effects[0].is_cancelled
     cancel(shop)
+    assert shop.effects[0].is_cancelled
     assert (finish_all(shop), end_of(shop)) == (["charge"], ("done", True))
 
 

@@ -54,7 +54,7 @@ def test_unknown_edition_or_another_form_of_times_is_refused(options: dict[str, 
 def test_edition_is_refused_over_old_times_until_they_are_converted(at: datetime) -> None:
     with Sandbox(billing(times="rfc3339")) as bills:
         bills.call(bill, at)
-        with pytest.raises(RuntimeError, match=r"needs a migration that converts .* bills\.at$"):
+        with pytest.raises(RuntimeError, match=r"needs a new migration that converts .* bills\.at$"):
             bills.upgrade(billing(edition=2027))
         bills.call(bill, at)
         bills.upgrade(billing(CONVERSION, edition=2027))

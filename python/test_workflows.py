@@ -400,3 +400,12 @@ def test_outcome_of_an_effect_also_runs_for_a_step(shop_with: Any) -> None:
     shop = shop_with("return await flow.effect(charge, order)", outcome).start()
     shop.finish(shop.effects[0], "receipt")
     assert (shop.done, shop.end) == (["receipt"], ("done", "receipt"))
+
+
+@pytest.mark.parametrize(("step", "told"), [
+    ("flow.call(note, 'other secret')", "step 1 was `call note`, but the code now gives step 1 another argument `what`$"),
+    ("flow.call(release, 7)", "step 1 was `call note`, but the code now asks for `call release`$")])
+def test_refused_upgrade_names_the_argument_that_differs_and_quotes_no_text(shop_with: Any, step: str, told: str) -> None:
+    shop = shop_with(f"await flow.call(note, 'secret')\n{LATER}").start()
+    with pytest.raises(RuntimeError, match=told):
+        shop.change(f"await {step}\n{LATER}")

@@ -66,8 +66,8 @@ def success(function: Function, effect: RunningEffect, result: object) -> dict[s
     try:
         json = _carrier.write_result(function, result, effect.rules)
         if effect.rules.is_whole and len(json) > _carrier.MAX_BYTES:  # The node could not even read the id of a very long answer.
-            raise ValueError(f"its result has more than {_carrier.MAX_BYTES >> 10} KiB. "
-                             "Keep the data in a table or a file, and return its key")
+            raise ValueError(f"its result has more than {_carrier.MAX_BYTES >> 10} KiB as JSON: {len(json)} bytes. "
+                             "Keep the data in a table or a bucket, and return its key")
         return {"result": json.decode()}
     except Exception as error:  # noqa: BLE001 (Another try would repeat the effect.)
         if effect.rules.is_whole:

@@ -100,9 +100,17 @@ class Sandbox(Caller):
 
     @property
     def effects(self) -> list[Effect]:
-        """The effects that wait, the oldest first. `data` has their arguments."""
-        return [Effect({**it, "data": _carrier.read_args(self._effect(it["name"]), it["args"].encode())}, 1)
-                for it in self._last["effects"]]
+        """The effects that wait, the oldest first. `data` has their arguments.
+
+        Each counts as running, so one whose workflow is cancelled has `is_cancelled`, and waits for `finish`.
+        """
+        def effect(fields: dict[str, Any]) -> Effect:
+            found = Effect({**fields, "data": _carrier.read_args(self._effect(fields["name"]), fields["args"].encode())}, 1)
+            if fields.get("is_cancelled"):
+                vars(found)["is_cancelled"] = True
+            return found
+
+        return [*map(effect, self._last["effects"])]
 
     def finish(self, effect: Effect, result: object = None, error: str | None = None) -> None:
         """Ends an effect, as if it had returned `result`, or was given up with `error`."""

@@ -60,7 +60,8 @@ def write(step: Step[Any], plans: Plans, rules: Values) -> dict[str, Any]:
         written["args"] = write_args(describe(step._target, 1, True), step, rules, outcome_of(plans[step._target], plans))
     elif step._args:
         if not isinstance(delay := step._args[0], timedelta):
-            raise TypeError(f"it needs a timedelta, such as timedelta(seconds=30), not {delay!r}")
+            raise TypeError(f"it needs a timedelta, such as timedelta(seconds=30), not {delay!r}. "
+                            "For a point in time, write TIME - flow.now")
         # Rounded up, or a loop that sleeps until a deadline would never reach the deadline.
         written["after_ms"] = max(-(-delay // MILLISECOND), 0)
     if step._kind == "effect":

@@ -319,6 +319,8 @@ class Transaction(Reader):
     def after(self, delay: timedelta, timer: Callable[Concatenate[Transaction, P], object], /,
               *args: P.args, **kwargs: P.kwargs) -> str:
         """Calls a timer or a command of the app after this time, once. Returns an id."""
+        if not isinstance(delay, timedelta):
+            raise TypeError(f"tx.after needs a timedelta, not {delay!r}. For a point in time, write TIME - tx.now")
         return self._plan("timer", timer, args, kwargs, after_ms=max(delay // MILLISECOND, 0))
 
     def cancel(self, timer: str | None) -> bool:

@@ -70,7 +70,7 @@ pub(super) fn admit(tables: &Tables, sql: &Sql) -> Result<(), MachineError> {
         return Ok(());
     }
     Err(MachineError::Program(format!(
-        "the edition {edition} needs a migration that converts the stored times, as docs/editions.md shows. \
+        "the edition {edition} needs a new migration that converts the stored times, as docs/editions.md shows. \
          Comparisons would miss the times of the older form in {}",
         found.join(", ")
     )))

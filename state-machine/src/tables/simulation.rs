@@ -284,7 +284,7 @@ impl Simulation<'_> {
                 self.tables.terms_of_effect(Position::of(&it.id).unwrap_or_default(), 1, 0)?;
             let (id, args, is_older) = (id_for_receiver(it), text(&it.data), terms.without_edition);
             Ok(
-                json!({"id": id, "name": it.name, "time_ms": it.time_ms, "args": args, "without_edition": is_older}),
+                json!({"id": id, "name": it.name, "time_ms": it.time_ms, "args": args, "without_edition": is_older, "is_cancelled": terms.is_withdrawn}),
             )
         };
         let effects: Vec<_> = effects.iter().map(describe).collect::<Result<_, MachineError>>()?;

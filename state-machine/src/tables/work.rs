@@ -42,8 +42,9 @@ impl Sizes {
     pub(super) fn long_result(self, result: &[u8]) -> Option<String> {
         (result.len() > self.value).then(|| {
             format!(
-                "its result has more than {} KiB. Keep the data in a table or a file, and return its key",
-                self.value >> 10
+                "its result has more than {} KiB as JSON: {} bytes. Keep the data in a table or a bucket, and return its key",
+                self.value >> 10,
+                result.len()
             )
         })
     }

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use protocol::machine::tables::{Refusal, is_name};
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use serde_json::{Map, Value};
 
 use super::Outcome;
-use super::journal::{Kind, Refused, Workflow};
+use super::journal::{Kind, Refused, Step, Wait, Workflow};
+use crate::tables::causes::as_asked;
 use crate::tables::run::{End, arguments, check_name, even_null};
 use crate::tables::sql::Failure;
 use crate::tables::work::{MAX_DETAIL_BYTES, Sizes};
@@ -16,8 +18,6 @@ use crate::tables::work::{MAX_DETAIL_BYTES, Sizes};
 const MAX_STEPS: usize = 1000;
 /// Most names that a workflow gives to `changed`.
 const MAX_CHANGES: usize = 100;
-/// Characters of the arguments of a step that an error shows.
-const SHOWN_CHARS: usize = 60;
 
 /// What a workflow does after the steps in its journal.
 pub(crate) enum Next {
@@ -157,18 +157,10 @@ impl NewStep {
     }
 }
 
-/// Describes the steps of a wait.
-fn words<'a>(
-    is_first: bool,
-    steps: impl ExactSizeIterator<Item = (Kind, &'a str, &'a RawValue)>,
-) -> String {
+/// Describes the steps of a wait. It leaves out their arguments, because those can have secrets.
+fn words<'a>(is_first: bool, steps: impl ExactSizeIterator<Item = (Kind, &'a str)>) -> String {
     let count = steps.len();
-    let word = |(kind, name, args): (Kind, &str, &RawValue)| {
-        let mut shown: String = args.get().chars().take(SHOWN_CHARS).collect();
-        shown.extend((shown.len() < args.get().len()).then_some('…'));
-        let shown = if kind.is_pause() { "" } else { &shown };
-        format!("{} {name} {shown}", kind.name()).trim_end().to_owned()
-    };
+    let word = |(kind, name): (Kind, &str)| format!("{} {name}", kind.name()).trim_end().to_owned();
     let shown = steps.take(2).map(word).collect::<Vec<_>>().join(", ");
     let more = if count > 2 { format!(", and {} more", count - 2) } else { String::new() };
     if is_first || count > 1 {
@@ -176,6 +168,29 @@ fn words<'a>(
     } else {
         format!("`{shown}`")
     }
+}
+
+/// Says what the code does in place of a wait.
+fn difference(old: &Wait, new: &NewWait) -> String {
+    let pairs = || old.steps.iter().zip(&new.steps);
+    let has_same_steps = (old.first, old.steps.len()) == (new.first, new.steps.len())
+        && pairs().all(|(old, new)| (old.kind, &old.name) == (new.kind, &new.name));
+    let other_argument = |(old, new): (&Step, &NewStep)| {
+        let [was, now] = [&*old.args, new.args()].map(|it| {
+            serde_json::from_str::<Map<String, Value>>(&as_asked(it.get())).unwrap_or_default()
+        });
+        let name = was.keys().chain(now.keys()).find(|it| was.get(*it) != now.get(*it))?;
+        let numbers = match (was.get(name), now.get(name)) {
+            (Some(Value::Number(was)), Some(Value::Number(now))) => {
+                format!(": {now} in place of {was}")
+            }
+            _ => String::new(),
+        };
+        Some(format!("gives step {} another argument `{name}`{numbers}", old.number))
+    };
+    has_same_steps.then(|| pairs().find_map(other_argument)).flatten().unwrap_or_else(|| {
+        format!("asks for {}", words(new.first, new.steps.iter().map(|it| (it.kind, &*it.name))))
+    })
 }
 
 impl Workflow {
@@ -206,16 +221,9 @@ impl Workflow {
             None => self.next(answer)?,
             Some(_) if answer.matches && answer.passed == self.ended_waits().len() => Next::Waits,
             Some(wait) => {
-                let was =
-                    words(wait.first, wait.steps.iter().map(|it| (it.kind, &*it.name, &*it.args)));
+                let was = words(wait.first, wait.steps.iter().map(|it| (it.kind, &*it.name)));
                 let now = match (&answer.wait, &answer.refused) {
-                    (Some(new), _) => format!(
-                        "asks for {}",
-                        words(
-                            new.first,
-                            new.steps.iter().map(|it| (it.kind, &*it.name, it.args()))
-                        )
-                    ),
+                    (Some(new), _) => difference(wait, new),
                     (None, Some(refused)) => format!("raises {} before it", refused.kind),
                     (None, None) => "ends before it".to_owned(),
                 };
