@@ -212,6 +212,12 @@ def verdicts(drawn: Drawn, values: list[Any], edition: int | None) -> dict[str, 
         return {way: trial.judge(box, way) for way in WAYS}
 
 
+def excludes(kind: Any) -> bool:
+    from outrigger._survey import Survey
+
+    return any(it.exclude for model in Survey(kind).models for it in getattr(model, "__pydantic_fields__", {}).values())
+
+
 @pytest.mark.filterwarnings("ignore")
 def test_value_arrives_equal_or_is_refused_where_it_is_sent() -> None:
     counts, wrong = {2027: Counter[str](), None: Counter[str]()}, []
@@ -221,6 +227,9 @@ def test_value_arrives_equal_or_is_refused_where_it_is_sent() -> None:
             for way, (verdict, came) in found.items():
                 if not edition and verdict == "different" and strict.get(way, [""])[0] == "refused":
                     verdict = "refused only with the edition"
+                # A released program may rely on `exclude=True` to keep a password out of its tables.
+                if not edition and verdict == "different" and way == "column" and strict and excludes(drawn.kind):
+                    verdict = "excluded from a column without the edition"
                 counts[edition][verdict] += 1
                 if verdict == "different":
                     wrong.append(f"{name}, {way}, edition {edition}: {drawn.kind}: sent {values[0]!r}, got {came!r}")

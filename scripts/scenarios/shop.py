@@ -199,22 +199,26 @@ class Shop(Caller):
         """The archiver comes first, because an old one cannot try the backups of a new level."""
 
         def install(node: Node) -> None:
-            if "must be deterministic" not in self.cluster.others(node)[0].command("status"):
+            if is_before_results and "must be deterministic" not in self.cluster.others(node)[0].command("status"):
                 fail("status does not name the old rule")
             self.run.say(f"{node.name} gets the new release")
             node.executable, node.variables = self.run.given.outrigger, {}
 
         self.await_orders(300)
+        is_before_results = self.cluster.leader().await_status()["level"]["cluster"] < 9
         self.archiver.terminate()
         self.archiver.wait()
         self.archiver = self.start_archiver(self.run.given.outrigger, is_old=True)
         self.restart_each(install)
-        until("results begin", lambda: "only the leader runs" in self.cluster.leader().command("log"))
+        if is_before_results:
+            until("results begin", lambda: "only the leader runs" in self.cluster.leader().command("log"))
         begun = int(self.cluster.leader().await_status()["commit_index"])
         until("a backup follows", lambda: "Saved and tried" in (self.run.root / "archiver.log").read_text())
         self.results_from = max(begun, int(self.cluster.leader().await_status()["commit_index"]))
         (self.migrations / "004_search.sql").write_text(self.search)
-        self.source = (REPOSITORY / "examples/shop/shop.py").read_text().replace("if __name__", EARLIER_WORK)
+        self.source = (REPOSITORY / "examples/shop/shop.py").read_text()
+        if is_before_results:  # That shop had no workflow, and has stored times that the edition would refuse.
+            self.source = self.source.replace("if __name__", EARLIER_WORK).replace("edition=2027", 'times="sqlite"')
         self.save_program(ANY_LUCK)
 
     def change_library(self, version: int) -> None:
