@@ -12,7 +12,7 @@ from uuid import UUID
 import pytest
 
 import outrigger
-from outrigger import App, Effect, Reader, Refused, Sandbox, Transaction, _helper
+from outrigger import App, Effect, Reader, Refused, Sandbox, Transaction
 
 MIGRATIONS = {"t": "CREATE TABLE t (v UNIQUE)"}
 app = App("test", MIGRATIONS)
@@ -82,12 +82,6 @@ def refuse(number: int) -> None:
 def box() -> Iterator[Sandbox]:
     with Sandbox(app) as sandbox:
         yield sandbox
-
-
-def test_package_has_all_names_of_the_helper_file() -> None:
-    own = {name for name, it in vars(_helper).items()
-           if name[0] != "_" and getattr(it, "__module__", "") == _helper.__name__}
-    assert "Machine" in own and own <= set(outrigger.__all__)
 
 
 def test_values_keep_their_types_through_sql(box: Sandbox) -> None:

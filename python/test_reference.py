@@ -44,9 +44,18 @@ def public_names(module: ModuleType) -> list[str]:
     return [name for name in vars(module) if name[0] != "_" and name not in imported]
 
 
+@functools.cache
+def class_definitions() -> dict[str, ast.ClassDef]:
+    """`inspect.getsource` would look for a public class in `__init__.py`, because the class names that module."""
+    files = Path(outrigger.__file__).parent.rglob("*.py")
+    return {it.name: it for file in files if file.stem not in MODULES
+            for it in ast.parse(file.read_text()).body if isinstance(it, ast.ClassDef)}
+
+
 def members(kind: type) -> Iterator[tuple[str, str]]:
     """Yields what a class defines itself, whether public or not."""
-    for node in ast.walk(ast.parse(inspect.getsource(kind))):
+    is_renamed = kind.__module__ == "outrigger"
+    for node in ast.walk(class_definitions()[kind.__name__] if is_renamed else ast.parse(inspect.getsource(kind))):
         if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store) and ast.unparse(node.value) == "self":
             yield node.attr, UNTYPED
     for name, it in vars(kind).items():

@@ -22,6 +22,8 @@ Its tests need no cluster: see `Simulation`.
 Needs Python 3.9 or later, and no other package.
 """
 
+# In Outrigger's repository, scripts/checks/one_file.py generates this file from python/outrigger.
+
 from __future__ import annotations
 
 import ast
@@ -34,6 +36,7 @@ import copy
 import functools
 import gc
 import heapq
+import importlib
 import importlib.util
 import inspect
 import itertools
@@ -55,6 +58,8 @@ import warnings
 from collections.abc import AsyncGenerator, Coroutine, Generator, Iterator
 from typing import Any, NamedTuple
 
+# ---- Errors -------------------------------------------------------------------------------------
+
 
 class Refused(Exception):
     """The command was not applied, and will not be. The text is the reason.
@@ -68,7 +73,21 @@ class Unavailable(Refused):
     """No node took the command in time. It was not applied, and may work later."""
 
 
+class Committed(Exception):
+    """The command is in the log, but its result is not known. Do not submit it again.
+
+    If it breaks the program, an operator can still skip it.
+    """
+
+
+class Unknown(Exception):
+    """The command may have been applied, or may be applied later. Read the data to find out."""
+
+
 # ---- The replicated program ---------------------------------------------------------------------
+
+
+_MAX_TIME_MS = 1 << 53  # Larger numbers are not exact in all readers of JSON.
 
 
 class Machine:
@@ -248,6 +267,17 @@ class Entry:
         return self._agenda
 
 
+def _overrides(machine, *methods):
+    return any(getattr(type(machine), name) is not getattr(Machine, name) for name in methods)
+
+
+def _duration_ms(ms: float, seconds: float, minutes: float, hours: float, days: float) -> int:
+    total = ms + 1000 * (seconds + 60 * (minutes + 60 * (hours + 24 * days)))
+    if not -math.inf < total <= _MAX_TIME_MS:
+        raise ValueError(f"a time must be a finite number of at most 2^53 ms, not {total}")
+    return max(round(total), 0)
+
+
 class Effect:
     """What `entry.effect` asked for. `effect["to"]` is short for `effect.data["to"]`."""
 
@@ -305,22 +335,6 @@ def run(machine):
             send(request, answer)
 
 
-def _take_over_process() -> tuple[int, int]:
-    """Can start the program again. Returns the descriptors for requests and answers."""
-    if os.environ.get("PYTHONHASHSEED") != "0":
-        # By default, the order of a set is different in each process.
-        os.environ["PYTHONHASHSEED"] = "0"
-        os.execv(sys.executable, [sys.executable, *_interpreter_arguments()])
-    _avoid_stale_bytecode()
-    if sys.flags.ignore_environment:
-        warnings.warn("with -E or -I, the order of a set is different on each node")
-    pipes = os.dup(0), os.dup(1)
-    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-    os.dup2(2, 1)
-    sys.stdout = sys.stderr
-    return pipes
-
-
 def _lines(requests, saver):
     """Yields the lines of an unbuffered file. A buffer would hide waiting lines from `poll`."""
     parts = []
@@ -336,53 +350,6 @@ def _lines(requests, saver):
             parts = [start]
     if any(parts):
         yield b"".join(parts)
-
-
-class _EventLoop:
-    """Runs all `async` effects of a process. A connection belongs to the loop that has opened it."""
-
-    def __init__(self) -> None:
-        self.loop: Any = None
-
-    def is_open(self) -> bool:
-        return self.loop is not None and not self.loop.is_closed()
-
-    def run(self, coroutine: Any) -> Any:
-        import asyncio  # Slows down the start.
-
-        if not self.is_open():
-            self.loop = asyncio.new_event_loop()
-            atexit.register(self.loop.close)
-        asyncio.set_event_loop(self.loop)
-        return self.loop.run_until_complete(coroutine)
-
-    def wait_for(self, requests: Any) -> None:
-        """Runs the loop until there is something to read. Idle connections need their heartbeats."""
-        if not self.is_open():
-            return
-        is_readable = self.loop.create_future()
-        try:
-            self.loop.add_reader(requests, lambda: is_readable.done() or is_readable.set_result(0))
-        except PermissionError:  # A file on a disk is always readable.
-            return
-        self.loop.run_until_complete(is_readable)
-        self.loop.remove_reader(requests)
-
-
-_event_loop = _EventLoop()
-
-
-def _interpreter_arguments():
-    """Unlike `sys.argv`, they include `-m` and the other options of Python."""
-    if hasattr(sys, "orig_argv"):  # Since Python 3.10.
-        return sys.orig_argv[1:]
-    with contextlib.suppress(OSError), open("/proc/self/cmdline", "rb") as command:
-        return command.read().split(b"\0")[1:-1]
-    return sys.argv
-
-
-def _overrides(machine, *methods):
-    return any(getattr(type(machine), name) is not getattr(Machine, name) for name in methods)
 
 
 class _Program:
@@ -670,21 +637,6 @@ def _is_of_the_machine(error):
     return False
 
 
-def _check_json(value):
-    """Refuses types that would come back from JSON as other types, such as `defaultdict`."""
-    if type(value) is dict:
-        for key in value:
-            if type(key) is not str:
-                raise TypeError(f"the key {key!r} in self.state is not text: use str({key!r})")
-        value = value.values()
-    elif type(value) is not list:
-        if value is None or type(value) in (str, int, float, bool):
-            return
-        raise TypeError(f"{type(value).__name__} in self.state: use only JSON types")
-    for item in value:
-        _check_json(item)
-
-
 def _argument(machine: Machine, argument: Any) -> Any:
     """Converts a command or query of the protocol for the program."""
     is_text = isinstance(argument, str)
@@ -693,13 +645,6 @@ def _argument(machine: Machine, argument: Any) -> Any:
     if not is_text:
         raise Refused("not UTF-8 text")
     return argument
-
-
-def _for_protocol(data: bytes) -> Any:
-    try:
-        return data.decode()
-    except UnicodeError:
-        return {"base64": base64.b64encode(data).decode()}
 
 
 def _result(machine, function, argument, *entry):
@@ -724,7 +669,131 @@ def _encode(result: Any) -> Any:
     return text
 
 
+def _perform(machine: Any, effect: Effect) -> Any:
+    """Returns the result for the protocol."""
+    def no_state(*_: Any) -> None:
+        raise RuntimeError("perform has no state: pass what it needs to entry.effect")
+
+    kind = type(machine)
+    if not hasattr(machine, "perform"):
+        raise NotImplementedError(f"{kind.__name__} has no method perform")
+    # This process has the first state, which would look like a valid one.
+    # The class itself is changed: `pickle` would not find another one by its name.
+    own = {name: value for name, value in vars(kind).items() if name == "state"}
+    kind.state = property(no_state, no_state)
+    try:
+        result = machine.perform(effect)
+        if inspect.iscoroutine(result):
+            result = _event_loop.run(result)
+    except Unavailable:
+        raise  # It is tried again.
+    except Refused as reason:
+        return {"refused": str(reason)[:_MAX_ITEM_BYTES]}
+    finally:
+        del kind.state
+        if own:
+            kind.state = own["state"]
+    if isinstance(result, bytes):
+        result = result.decode(errors="replace")
+    if isinstance(result, (Generator, AsyncGenerator)):
+        raise TypeError("perform must not use yield: it would never run")
+    try:
+        return "" if result is None else _encode(result)[:_MAX_ITEM_BYTES]
+    except (TypeError, RecursionError) as error:  # An exception would repeat the effect for ever.
+        return {"refused": f"done, but {error}"}
+
+
+def _take_over_process() -> tuple[int, int]:
+    """Can start the program again. Returns the descriptors for requests and answers."""
+    if os.environ.get("PYTHONHASHSEED") != "0":
+        # By default, the order of a set is different in each process.
+        os.environ["PYTHONHASHSEED"] = "0"
+        os.execv(sys.executable, [sys.executable, *_interpreter_arguments()])
+    _avoid_stale_bytecode()
+    if sys.flags.ignore_environment:
+        warnings.warn("with -E or -I, the order of a set is different on each node")
+    pipes = os.dup(0), os.dup(1)
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+    os.dup2(2, 1)
+    sys.stdout = sys.stderr
+    return pipes
+
+
+class _EventLoop:
+    """Runs all `async` effects of a process. A connection belongs to the loop that has opened it."""
+
+    def __init__(self) -> None:
+        self.loop: Any = None
+
+    def is_open(self) -> bool:
+        return self.loop is not None and not self.loop.is_closed()
+
+    def run(self, coroutine: Any) -> Any:
+        import asyncio  # Slows down the start.
+
+        if not self.is_open():
+            self.loop = asyncio.new_event_loop()
+            atexit.register(self.loop.close)
+        asyncio.set_event_loop(self.loop)
+        return self.loop.run_until_complete(coroutine)
+
+    def wait_for(self, requests: Any) -> None:
+        """Runs the loop until there is something to read. Idle connections need their heartbeats."""
+        if not self.is_open():
+            return
+        is_readable = self.loop.create_future()
+        try:
+            self.loop.add_reader(requests, lambda: is_readable.done() or is_readable.set_result(0))
+        except PermissionError:  # A file on a disk is always readable.
+            return
+        self.loop.run_until_complete(is_readable)
+        self.loop.remove_reader(requests)
+
+
+_event_loop = _EventLoop()
+
+
+def _interpreter_arguments():
+    """Unlike `sys.argv`, they include `-m` and the other options of Python."""
+    if hasattr(sys, "orig_argv"):  # Since Python 3.10.
+        return sys.orig_argv[1:]
+    with contextlib.suppress(OSError), open("/proc/self/cmdline", "rb") as command:
+        return command.read().split(b"\0")[1:-1]
+    return sys.argv
+
+
+def _avoid_stale_bytecode():
+    """Starts the program again without cached bytecode, if a module differs from its source."""
+    stale = [cache for path, cache in _own_modules().items() if cache and _is_stale(path, cache)]
+    option = f"-Xpycache_prefix={os.devnull}"
+    if stale and option not in map(os.fsdecode, _interpreter_arguments()):
+        # Not deleted here: another node may have loaded it, and must still notice that.
+        print(f"starting without cached bytecode: {stale[0]} is out of date; delete it",
+              file=sys.stderr, flush=True)
+        os.execv(sys.executable, [sys.executable, option, *_interpreter_arguments()])
+
+
+def _is_stale(path, cache):
+    """Python misses an edit that keeps the size of a file, and its time in seconds (PEP 552)."""
+    try:
+        with open(path, "rb") as source, open(cache, "rb") as bytecode:
+            status, header = os.fstat(source.fileno()), bytecode.read(16)
+            flags, *stamp = (int.from_bytes(header[at:at + 4], "little") for at in (4, 8, 12))
+            is_trusted = flags == 1 or stamp == [int(status.st_mtime) % 2**32, status.st_size]
+            if header[:4] != importlib.util.MAGIC_NUMBER or not is_trusted:
+                return False
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore")  # The import has shown them.
+                code = compile(source.read(), path, "exec", dont_inherit=True)
+            return code != marshal.loads(bytecode.read())
+    except OSError:
+        return False
+    except (SyntaxError, ValueError, EOFError):
+        return True
+
+
 # ---- Timers and effects -------------------------------------------------------------------------
+
 
 # These must be the same on all nodes.
 _MAX_TIMERS = 1_000_000
@@ -732,7 +801,6 @@ _MAX_EFFECTS = 10_000
 _TIMERS_PER_ENTRY = 1000
 _FAILURES_PER_ENTRY = 10
 _MAX_ITEM_BYTES = 1 << 16
-_MAX_TIME_MS = 1 << 53  # Larger numbers are not exact in all readers of JSON.
 _TRAILER_MARK = b'["outrigger-agenda-1",'
 _LAST_LINE_BYTES = len(_TRAILER_MARK) + 22
 _CAREFUL_RUNS = 16  # One bug often fails many timers. A copy is cheaper than a rebuild.
@@ -940,13 +1008,6 @@ def _check_size(what: str, data: bytes) -> None:
         raise ValueError(f"{what} has {len(data)} bytes; the limit is {_MAX_ITEM_BYTES}")
 
 
-def _duration_ms(ms: float, seconds: float, minutes: float, hours: float, days: float) -> int:
-    total = ms + 1000 * (seconds + 60 * (minutes + 60 * (hours + 24 * days)))
-    if not -math.inf < total <= _MAX_TIME_MS:
-        raise ValueError(f"a time must be a finite number of at most 2^53 ms, not {total}")
-    return max(round(total), 0)
-
-
 def _trailer_start(file: str) -> int | None:
     """Returns the length of the state in a snapshot, or None if nothing follows it."""
     size = os.path.getsize(file) - _LAST_LINE_BYTES
@@ -969,40 +1030,6 @@ def _cut_trailer(file: str) -> list[Any]:
         agenda = json.loads(saved.read()[:-_LAST_LINE_BYTES])
         saved.truncate(start)
     return [*agenda["timers"], *agenda["effects"]]
-
-
-def _perform(machine: Any, effect: Effect) -> Any:
-    """Returns the result for the protocol."""
-    def no_state(*_: Any) -> None:
-        raise RuntimeError("perform has no state: pass what it needs to entry.effect")
-
-    kind = type(machine)
-    if not hasattr(machine, "perform"):
-        raise NotImplementedError(f"{kind.__name__} has no method perform")
-    # This process has the first state, which would look like a valid one.
-    # The class itself is changed: `pickle` would not find another one by its name.
-    own = {name: value for name, value in vars(kind).items() if name == "state"}
-    kind.state = property(no_state, no_state)
-    try:
-        result = machine.perform(effect)
-        if inspect.iscoroutine(result):
-            result = _event_loop.run(result)
-    except Unavailable:
-        raise  # It is tried again.
-    except Refused as reason:
-        return {"refused": str(reason)[:_MAX_ITEM_BYTES]}
-    finally:
-        del kind.state
-        if own:
-            kind.state = own["state"]
-    if isinstance(result, bytes):
-        result = result.decode(errors="replace")
-    if isinstance(result, (Generator, AsyncGenerator)):
-        raise TypeError("perform must not use yield: it would never run")
-    try:
-        return "" if result is None else _encode(result)[:_MAX_ITEM_BYTES]
-    except (TypeError, RecursionError) as error:  # An exception would repeat the effect for ever.
-        return {"refused": f"done, but {error}"}
 
 
 # ---- Tests of a program -------------------------------------------------------------------------
@@ -1089,12 +1116,6 @@ class Simulation:
         data = (result.encode(errors="replace") if isinstance(result, str)
                 else base64.b64decode(result["base64"]))
         return data if isinstance(request, bytes) else data.decode(errors="replace")
-
-
-def _to_bytes(body: str | bytes) -> bytes:
-    if not isinstance(body, (str, bytes)):
-        raise TypeError(f"commands and queries are str or bytes, not {type(body).__name__}")
-    return body.encode() if isinstance(body, str) else body
 
 
 # ---- The files of the program -------------------------------------------------------------------
@@ -1205,7 +1226,7 @@ class _Files:
             is_main = fields.get("__name__") == "__main__"
             if is_main and not fields.get("__spec__"):
                 self.roots.append(os.path.dirname(os.path.realpath(path)))
-            elif fields.get("__name__") == type(machine).__module__ != __name__:
+            elif fields.get("__name__") == type(machine).__module__ != Refused.__module__:
                 self.package = _package_of(name, path)
         if self.package and not _installed(self.package):
             root = os.path.dirname(self.package)
@@ -1257,46 +1278,13 @@ class _Files:
                 os._exit(1)  # The program could catch an exception.
 
 
-def _avoid_stale_bytecode():
-    """Starts the program again without cached bytecode, if a module differs from its source."""
-    stale = [cache for path, cache in _own_modules().items() if cache and _is_stale(path, cache)]
-    option = f"-Xpycache_prefix={os.devnull}"
-    if stale and option not in map(os.fsdecode, _interpreter_arguments()):
-        # Not deleted here: another node may have loaded it, and must still notice that.
-        print(f"starting without cached bytecode: {stale[0]} is out of date; delete it",
-              file=sys.stderr, flush=True)
-        os.execv(sys.executable, [sys.executable, option, *_interpreter_arguments()])
-
-
-def _is_stale(path, cache):
-    """Python misses an edit that keeps the size of a file, and its time in seconds (PEP 552)."""
-    try:
-        with open(path, "rb") as source, open(cache, "rb") as bytecode:
-            status, header = os.fstat(source.fileno()), bytecode.read(16)
-            flags, *stamp = (int.from_bytes(header[at:at + 4], "little") for at in (4, 8, 12))
-            is_trusted = flags == 1 or stamp == [int(status.st_mtime) % 2**32, status.st_size]
-            if header[:4] != importlib.util.MAGIC_NUMBER or not is_trusted:
-                return False
-            with warnings.catch_warnings():
-                warnings.simplefilter("ignore")  # The import has shown them.
-                code = compile(source.read(), path, "exec", dont_inherit=True)
-            return code != marshal.loads(bytecode.read())
-    except OSError:
-        return False
-    except (SyntaxError, ValueError, EOFError):
-        return True
-
-
 # ---- Saving the state ---------------------------------------------------------------------------
+
 
 _SMALL_STATE_VALUES = 200  # Must be the same on all nodes.
 _UNDO_AT_LIMIT_VALUES = 100_000  # This too.
 _FORK_FROM_ITEMS = 1000  # Timers and effects.
 _FORK_FROM_VALUES = 10_000  # Fewer are saved in a few milliseconds.
-_MAX_DEPTH = 100  # Far below the limit of recursion.
-_JSON_SCALARS = {str, int, float, bool, type(None)}
-_SCALARS = {*_JSON_SCALARS, bytes}
-_TABLE_HEADER = '"outrigger-python-1"\n'  # A reader that expects plain JSON fails after this line.
 
 
 class _Guard:
@@ -1525,6 +1513,34 @@ def _shallow_copies(state, left=_SMALL_STATE_VALUES):
     return None
 
 
+_MAX_DEPTH = 100  # Far below the limit of recursion.
+_JSON_SCALARS = {str, int, float, bool, type(None)}
+_SCALARS = {*_JSON_SCALARS, bytes}
+_TABLE_HEADER = '"outrigger-python-1"\n'  # A reader that expects plain JSON fails after this line.
+
+
+def _check_json(value):
+    """Refuses types that would come back from JSON as other types, such as `defaultdict`."""
+    if type(value) is dict:
+        for key in value:
+            if type(key) is not str:
+                raise TypeError(f"the key {key!r} in self.state is not text: use str({key!r})")
+        value = value.values()
+    elif type(value) is not list:
+        if value is None or type(value) in (str, int, float, bool):
+            return
+        raise TypeError(f"{type(value).__name__} in self.state: use only JSON types")
+    for item in value:
+        _check_json(item)
+
+
+def _for_protocol(data: bytes) -> Any:
+    try:
+        return data.decode()
+    except UnicodeError:
+        return {"base64": base64.b64encode(data).decode()}
+
+
 def _to_text(state):
     """Returns plain JSON if that is exact, and otherwise a table."""
     # With ensure_ascii, two halves of a surrogate pair would come back as one character.
@@ -1617,17 +1633,6 @@ def _from_table(rows):
 
 
 # ---- The client ---------------------------------------------------------------------------------
-
-
-class Committed(Exception):
-    """The command is in the log, but its result is not known. Do not submit it again.
-
-    If it breaks the program, an operator can still skip it.
-    """
-
-
-class Unknown(Exception):
-    """The command may have been applied, or may be applied later. Read the data to find out."""
 
 
 class Answer(NamedTuple):
@@ -1739,6 +1744,12 @@ _clients = itertools.count(1)  # Those that have submitted a command.
 _forks = []
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=lambda: _forks.append(None))
+
+
+def _to_bytes(body: str | bytes) -> bytes:
+    if not isinstance(body, (str, bytes)):
+        raise TypeError(f"commands and queries are str or bytes, not {type(body).__name__}")
+    return body.encode() if isinstance(body, str) else body
 
 
 def _parse_endpoint(text):
@@ -1865,36 +1876,60 @@ class _Link:
         applied. Returns None if the session has expired and no attempt was applied. `once` has
         parameters for the first attempt.
         """
-        reason, pause, rejections, position = "no time left", 0.05, 0, self.in_use
-        while (left := deadline - time.monotonic()) > 0.01:
-            node = self.nodes[position]
+        retries = _Retries(self, deadline, known, session)
+        while left := retries.time_left():
+            node = self.nodes[retries.position]
             try:
                 return node.post(route + once, data, headers, min(left, self.attempt_seconds))
             except _Failure as failure:
-                once = ""
-                error, reason, status, is_foreign = failure.args
-            if is_foreign:  # Another endpoint may work.
-                is_rejected = error is Refused or not headers
-                rejections += is_rejected and 300 <= status < 500 and status not in _TRY_AGAIN
-                is_final = rejections == len(self.nodes) or status == 413
-            else:
-                is_final = status < 500 and status not in _TRY_AGAIN
-                if status in (413, 422):  # These hold for earlier attempts, too.
-                    raise error(reason)
-                if headers and status in (409, 410):
-                    session.has_ended = True
-                    if status == 410 and known is Refused:
-                        return None
-            if error is not Refused and known is not Committed:
-                known = error
-            if is_final:
-                raise (known if headers else Refused if is_foreign else error)(reason)
-            failed, position = position, (position + 1) % len(self.nodes)
-            if self.in_use == failed:  # Otherwise another thread has moved on already.
-                self.in_use = position
+                once, end = "", failure.args
+            if (pause := retries.pause_after(*end)) is None:
+                return None
             time.sleep(min(pause, left))
-            pause = min(2 * pause, 1)
-        raise (Unavailable if known is Refused else known)(reason)
+        raise retries.last_error()
+
+
+class _Retries:
+    """Decides where a request goes next, and how it ends. It does no I/O. A command has a session."""
+
+    def __init__(self, link, deadline, known, session):
+        self.link, self.deadline, self.known, self.session = link, deadline, known, session
+        self.reason, self.pause, self.rejections, self.position = None, 0.05, 0, link.in_use
+
+    def time_left(self):
+        """Returns 0 if it is too late for an attempt."""
+        return left if (left := self.deadline - time.monotonic()) > 0.01 else 0
+
+    def pause_after(self, error, reason, status, is_foreign):
+        """Takes a `_Failure`, and raises it if it is final. Returns None for an expired session."""
+        link, session = self.link, self.session
+        if is_foreign:  # Another endpoint may work.
+            is_rejected = error is Refused or not session
+            self.rejections += is_rejected and 300 <= status < 500 and status not in _TRY_AGAIN
+            is_final = self.rejections == len(link.nodes) or status == 413
+        else:
+            is_final = status < 500 and status not in _TRY_AGAIN
+            if status in (413, 422):  # These hold for earlier attempts, too.
+                raise error(reason)
+            if session and status in (409, 410):
+                session.has_ended = True
+                if status == 410 and self.known is Refused:
+                    return None
+        if error is not Refused and self.known not in (error, Committed):
+            self.known, self.reason = error, reason
+        if is_final:
+            raise (self.known if session else Refused if is_foreign else error)(reason)
+        # An attempt that the deadline has cut short would hide the cause behind "timed out".
+        if status or self.time_left() or not self.reason:
+            self.reason = reason
+        failed, self.position = self.position, (self.position + 1) % len(link.nodes)
+        if link.in_use == failed:  # Otherwise another request has moved on already.
+            link.in_use = self.position
+        pause, self.pause = self.pause, min(2 * self.pause, 1)
+        return pause
+
+    def last_error(self):
+        return (Unavailable if self.known is Refused else self.known)(self.reason or "no time left")
 
 
 _TRY_AGAIN = (202, 408, 421, 429)  # And all statuses from 500.
@@ -1991,12 +2026,7 @@ class _Node:
             outcome = Unknown
             status, answer, index = connection.post(path, data, {**self.headers, **headers}, wait)
         except (OSError, _http().HTTPException) as error:
-            reason, port = f"{self.name}: {str(error) or type(error).__name__}", self.url.port or 0
-            if hasattr(error, "verify_code"):
-                reason += ". For your own certificate, set SSL_CERT_FILE"
-            elif outcome is Unknown and port % 10 == 4:
-                reason += f". If this is the raft port, use {port - 1} for HTTP"
-            raise _Failure(outcome, reason, 0, True) from None
+            raise self.broken(error, outcome) from None
         finally:
             # Only a complete answer makes it usable again: any exception can interrupt a request.
             if status in (200, 201, 422) and len(self.idle) < _MAX_REQUESTS:
@@ -2013,6 +2043,15 @@ class _Node:
             return self.idle.pop()
         except IndexError:
             return None
+
+    def broken(self, error, outcome):
+        """Returns the `_Failure` of an attempt that has got no answer."""
+        reason, port = f"{self.name}: {str(error) or type(error).__name__}", self.url.port or 0
+        if hasattr(error, "verify_code"):
+            reason += ". For your own certificate, set SSL_CERT_FILE"
+        elif outcome is Unknown and port % 10 == 4:
+            reason += f". If this is the raft port, use {port - 1} for HTTP"
+        return _Failure(outcome, reason, 0, True)
 
     def failure(self, status, answer):
         if status == 204:

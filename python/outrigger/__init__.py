@@ -1,26 +1,19 @@
 """Replicate a Python program with Outrigger. `App` is a program whose tables the node keeps.
 
-`Machine` and the other names of the helper file are for programs that own their state.
+`Machine`, `Entry`, `Simulation` and `run` are for programs that own their state.
 """
+
+# ruff: noqa: F401 (See the end of this file.)
+from typing import Any
 
 from ._app import App
 from ._client import AppClient, AsyncAppClient
+from ._effect import Effect
+from ._errors import Committed, Refused, Unavailable, Unknown
 from ._flow import Flow, Step
-from ._helper import (
-    Answer,
-    Client,
-    Committed,
-    DurableMachine,
-    Effect,
-    Entry,
-    Machine,
-    Refused,
-    Simulation,
-    Unavailable,
-    Unknown,
-    run,
-)
+from ._http import Answer, Client
 from ._money import FloatWarning
+from ._own_state import DurableMachine, Entry, Machine, Simulation, _Agenda, run
 from ._sandbox import Sandbox
 from ._tables import (
     Cancelled,
@@ -35,11 +28,13 @@ from ._tables import (
     QueryFailed,
     Reader,
     SqlError,
+    T,
     TimedOut,
     TooManyMessages,
     Transaction,
     Workflow,
     WorkflowExists,
+    _Session,
 )
 from ._types import InvalidValue
 
@@ -50,3 +45,8 @@ __all__ = [
     "QueryFailed", "Reader", "Refused", "Sandbox", "Simulation", "SqlError", "Step", "TimedOut",
     "TooManyMessages", "Transaction", "Unavailable", "Unknown", "Workflow", "WorkflowExists", "run",
 ]
+
+# Tracebacks, reprs and pickles show the public names. Python looks up the annotations of a class in
+# the module that the class names, so this module imports `Any`, `T`, `_Agenda` and `_Session`.
+for _name in __all__:
+    globals()[_name].__module__ = __name__

@@ -13,7 +13,7 @@ from typing import IO, Any, Literal, TypeVar, get_args, overload
 
 import msgspec
 
-from . import _bytecode, _carrier, _helper, _money
+from . import _bytecode, _carrier, _money
 from ._asks import Asks
 from ._conversation import (
     LEVEL_OF_EDITIONS,
@@ -27,10 +27,12 @@ from ._conversation import (
     tracebacks,
 )
 from ._effects import Attempt, ManyEffects, RunningEffect, failure, limits, success
+from ._errors import Refused
+from ._files import _Files
 from ._flow import Journal
-from ._helper import Refused
 from ._models import REFERENCE
 from ._money import FloatWarning
+from ._process import _event_loop, _take_over_process
 from ._replay import wake
 from ._tables import (
     MILLISECOND,
@@ -199,7 +201,7 @@ class App:
         if sys.stdin.isatty():
             sys.exit(f"Start this program with: outrigger dev -- python3 {sys.argv[0]}")
         warnings.simplefilter("ignore", FloatWarning, append=True)  # The node logs them.
-        reading, writing = _helper._take_over_process()
+        reading, writing = _take_over_process()
         if sys.breakpointhook is sys.__breakpointhook__ and not os.environ.get("PYTHONBREAKPOINT"):
             sys.breakpointhook = _pass_breakpoint
         requests, answers = os.fdopen(reading, "rb"), os.fdopen(writing, "wb")
@@ -222,7 +224,7 @@ class App:
 
     def _hello(self, request: Request) -> dict[str, Any]:
         self._cluster, tables = request.cluster, self._declare()
-        files = _helper._Files(type("App", (), {"__module__": self._module})())
+        files = _Files(type("App", (), {"__module__": self._module})())
         if files.late:
             sys.meta_path.insert(0, files)
         return {"name": self.name, "can": ["tables", "inspect"], "tables": tables,
@@ -322,7 +324,7 @@ class App:
             it = self._describe("effect", effect.name)
             result = it.function(effect, **_carrier.read_args(it, effect.stored_args))
             if inspect.iscoroutine(result):
-                result = _helper._event_loop.run(result)
+                result = _event_loop.run(result)
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
             return failure(effect, error, tracebacks.log)
         return success(it, effect, result)
@@ -350,10 +352,10 @@ def _pass_breakpoint(*_: object, **__: object) -> None:
 
 
 def _next_line(requests: BufferedReader) -> bytes:
-    if _helper._event_loop.is_open():
+    if _event_loop.is_open():
         os.set_blocking(requests.fileno(), False)
         has_begun = requests.peek(1)  # The loop cannot see what is in the buffer.
         os.set_blocking(requests.fileno(), True)
         if not has_begun:
-            _helper._event_loop.wait_for(requests)
+            _event_loop.wait_for(requests)
     return requests.readline()

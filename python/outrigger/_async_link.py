@@ -1,6 +1,6 @@
 """The session, the retries and the queues of `AsyncAppClient`.
 
-The rules for retries are those of `_Link` in the helper file, which can only block. test_async_client.py compares the two.
+`_Link` of the other client can only block. The two share `_Retries`, and test_async_client.py compares them.
 
 A node serves 512 connections for all of its clients, and a process may have only 256 descriptors. So calls beyond
 `_MAX_REQUESTS` wait here. Commands and queries wait apart, because a query can take seconds.
@@ -19,21 +19,18 @@ import weakref
 from dataclasses import dataclass
 
 from ._connection import Connection, request_to, until
-from ._helper import (  # type: ignore[attr-defined]
+from ._errors import Committed, Refused, Unavailable, Unknown
+from ._http import (  # type: ignore[attr-defined]
     _MANY_CLIENTS,
     _MAX_BODY_BYTES,
     _MAX_REQUESTS,
-    _TRY_AGAIN,
     _WINDOW,
     Client,
-    Committed,
-    Refused,
-    Unavailable,
-    Unknown,
     _clients,
     _Failure,
     _Link,
     _Node,
+    _Retries,
 )
 
 # pyright: reportPrivateUsage=false
@@ -206,36 +203,20 @@ class AsyncLink:
         `known` is the error to raise if time runs out. It changes when an attempt may have been applied.
         Returns None if the session has expired and no attempt was applied.
         """
-        reason, pause, rejections, position = "no time left", 0.05, 0, self.in_use
-        while call.deadline - time.monotonic() > 0.01:
+        retries = _Retries(self, call.deadline, known, session)
+        while retries.time_left():
+            node = self.nodes[retries.position]
             try:
-                return await self._post(call, self.nodes[position], route, data, headers)
+                return await self._post(call, node, route, data, headers)
             except _Failure as failure:
-                error, reason, status, is_foreign = failure.args
-            if is_foreign:  # Another endpoint may work.
-                is_rejected = error is Refused or not session
-                rejections += is_rejected and 300 <= status < 500 and status not in _TRY_AGAIN
-                is_final = rejections == len(self.nodes) or status == 413
-            else:
-                is_final = status < 500 and status not in _TRY_AGAIN
-                if status in (413, 422):  # These hold for earlier attempts, too.
-                    raise error(reason)
-                if session and status in (409, 410):
-                    session.has_ended = True
-                    if status == 410 and known is Refused:
-                        return None
-            if error is not Refused and known is not Committed:
-                known = error
-            if is_final:
-                raise (known if session else Refused if is_foreign else error)(reason)
-            failed, position = position, (position + 1) % len(self.nodes)
-            if self.in_use == failed != position:  # Otherwise another call has moved on already.
-                self.in_use = position
-                self._close_idle(self.nodes[failed])  # They would keep their descriptors until the client returns.
+                end, before = failure.args, self.nodes[self.in_use]
+            if (pause := retries.pause_after(*end)) is None:
+                return None
+            if self.nodes[self.in_use] is not before:
+                self._close_idle(node)  # They would keep their descriptors until the client returns.
             call.stop_if_cancelled()
             await asyncio.sleep(min(pause, call.deadline - time.monotonic()))
-            pause = min(2 * pause, 1)
-        raise (Unavailable if known is Refused else known)(reason)
+        raise retries.last_error()
 
     async def _post(self, call: _Call, node: _Node, route: str, data: bytes, headers: dict[str, str]) -> bytes:
         """Sends a request once. Returns the result, or raises `_Failure`."""
@@ -249,12 +230,7 @@ class AsyncLink:
             call.stop_if_cancelled()
             status, answer = await connection.exchange(request, wait, call.deadline)
         except (OSError, ValueError) as error:
-            reason, port = f"{node.name}: {str(error) or type(error).__name__}", node.url.port or 0
-            if hasattr(error, "verify_code"):
-                reason += ". For your own certificate, set SSL_CERT_FILE"
-            elif connection and port % 10 == 4:
-                reason += f". If this is the raft port, use {port - 1} for HTTP"
-            raise _Failure(Unknown if connection else Refused, reason, 0, True) from None
+            raise node.broken(error, Unknown if connection else Refused) from None
         finally:
             if connection and status in (200, 201, 422) and len(self._idle[node]) < 2 * _MAX_REQUESTS:
                 self._idle[node].append(connection)

@@ -14,7 +14,7 @@ import msgspec
 
 from ._carrier import MAX_BYTES, carrier_of, read_value, write_value
 from ._client import refusal_class
-from ._helper import Refused
+from ._errors import Refused
 from ._tagged import tagged, untagged
 from ._types import Function, encode
 from ._values import Values

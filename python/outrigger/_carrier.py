@@ -18,7 +18,7 @@ from typing import Any
 import msgspec
 
 from ._differences import Differences, Fix, can_vary, mended
-from ._helper import Refused
+from ._errors import Refused
 from ._money import tell
 from ._types import Function, describe, encode, read_members
 from ._values import Values

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 import msgspec
 
-from ._helper import Client, Refused, Unavailable
+from ._errors import Refused, Unavailable
+from ._http import Client
 from ._tables import (
     Cancelled,
     CommandFailed,

@@ -19,7 +19,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 from ._events import Response
-from ._helper import _Node
+from ._http import _Node
 
 # pyright: reportPrivateUsage=false
 

@@ -12,8 +12,8 @@ import msgspec
 from ._asks import Asks
 from ._attributes import write_attributes
 from ._client import kind_of
+from ._errors import Refused
 from ._flow import Journal
-from ._helper import Refused
 from ._money import untold
 from ._tables import NotFound
 from ._tracebacks import Tracebacks, traceback_of

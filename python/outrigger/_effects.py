@@ -17,7 +17,8 @@ from typing import TYPE_CHECKING, Any
 
 from . import _carrier
 from ._conversation import Request, decode
-from ._helper import Effect, Refused, Unavailable
+from ._effect import Effect
+from ._errors import Refused, Unavailable
 from ._tables import MILLISECOND, QueryFailed
 from ._tracebacks import Tracebacks, members, traceback_of
 from ._types import Function, encode, short_text

@@ -9,7 +9,8 @@ from typing import Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, over
 
 import msgspec
 
-from ._helper import Effect, Refused
+from ._effect import Effect
+from ._errors import Refused
 from ._tables import EPOCH, MILLISECOND, Transaction
 
 T = TypeVar("T")

@@ -15,8 +15,8 @@ import msgspec
 from . import _carrier, _steps
 from ._attributes import write_attributes
 from ._client import kind_of
+from ._errors import Refused
 from ._flow import Flow, Journal, Step, Wait
-from ._helper import Refused
 from ._tracebacks import members
 from ._traps import NO_STEP, Mistake, Traps, place
 from ._types import Function, encode, short_text

@@ -17,7 +17,7 @@ from . import _carrier
 from ._app import App
 from ._client import Caller, refusal
 from ._conversation import LEVEL_OF_EDITIONS, Request, read_request, send
-from ._helper import Effect
+from ._effect import Effect
 from ._tables import EPOCH, MILLISECOND, Reader, Transaction, Workflow
 from ._types import encode
 from ._values import Values

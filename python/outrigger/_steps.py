@@ -8,8 +8,8 @@ from typing import Any
 import msgspec
 
 from . import _attributes, _carrier
+from ._errors import Refused
 from ._flow import Refusal, Step, StoredStep, Wait
-from ._helper import Refused
 from ._messages import message_name, read_message
 from ._tables import MILLISECOND, Cancelled, GivenUp, TimedOut, outcome_of
 from ._types import Function, describe

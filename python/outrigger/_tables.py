@@ -15,7 +15,8 @@ import msgspec
 
 from . import _carrier
 from ._asks import Asks
-from ._helper import Effect, Refused
+from ._effect import Effect
+from ._errors import Refused
 from ._messages import message_name, write_message
 from ._money import check_values
 from ._parameters import by_position, is_record, places

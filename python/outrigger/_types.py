@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from ._constraints import Check, checker
-from ._helper import Refused
+from ._errors import Refused
 from ._models import Modelled, as_output
 from ._shapes import as_declared, as_whole
 from ._survey import Survey, is_field

@@ -22,8 +22,9 @@ import msgspec
 from ._async_link import AsyncLink
 from ._client import named_refusal
 from ._connection import CONNECT_SECONDS, READ_BYTES, address_of, connect, request_to
+from ._errors import Refused, Unknown
 from ._events import Event, Events, Response
-from ._helper import _MAX_BODY_BYTES, _TRY_AGAIN, Refused, Unknown, _Link
+from ._http import _MAX_BODY_BYTES, _TRY_AGAIN, _Link
 from ._types import Function
 
 # pyright: reportPrivateUsage=false
@@ -50,6 +51,7 @@ class Watch:
         self._pause = _FIRST_PAUSE_SECONDS
         self._rejections: dict[int, str] = {}  # By position: why an endpoint cannot serve any watch.
         self._final: Exception | None = None
+        self._cause = ""  # Why the last connection has ended, unless the deadline has cut it short.
         self._reset()
 
     def _reset(self) -> None:
@@ -118,8 +120,9 @@ class Watch:
         now = time.monotonic()
         self._deadline = self._deadline or now + max(self._timeout, FAILOVER_SECONDS)
         pause = self._pause * random.uniform(0.5, 1)  # The watchers of a lost node must not return all at once.
+        self._cause = self._reason if now < self._deadline else self._cause or self._reason
         if now + pause >= self._deadline:
-            raise Unknown("; ".join(dict.fromkeys([self._reason, *self._rejections.values()])))
+            raise Unknown("; ".join(dict.fromkeys([self._cause, *self._rejections.values()])))
         self._position, self._pause = (self._position + 1) % len(self._nodes), min(2 * self._pause, 1)
         return pause
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, time
 from typing import Any
 
-from ._helper import Refused
+from ._errors import Refused
 from ._parameters import by_position
 from ._tables import ConstraintFailed, Reader, SqlError
 from ._types import InvalidValue

@@ -17,7 +17,7 @@ from sqlalchemy.dialects import registry
 from sqlalchemy.orm import Session
 
 from . import dbapi
-from ._helper import Refused
+from ._errors import Refused
 from ._sandbox import Sandbox
 from ._tables import NotFound, Reader, SqlError
 

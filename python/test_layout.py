@@ -1,0 +1,87 @@
+"""The modules of the package, and the one-file library that is made of some of them."""
+
+import ast
+import collections
+import importlib
+import pickle
+import runpy
+import subprocess
+import sys
+import traceback
+import typing
+from pathlib import Path
+
+import pytest
+from outrigger._files import _Files
+
+import outrigger
+
+ROOT = Path(__file__).resolve().parents[1]
+PACKAGE = ROOT / "python/outrigger"
+LIBRARY = ROOT / "examples/python/outrigger.py"
+MOST_LINES = 720
+
+
+def defined_names(file: Path) -> list[str]:
+    names = []
+    for node in ast.parse(file.read_text()).body:
+        if isinstance(node, (ast.ClassDef, ast.FunctionDef)):
+            names.append(node.name)
+        elif isinstance(node, ast.Assign):
+            names += map(ast.unparse, node.targets)
+    return names
+
+
+def imported_words(file: Path) -> set[str]:
+    nodes = ast.walk(ast.parse(file.read_text()))
+    statements = [ast.unparse(it) for it in nodes if isinstance(it, (ast.Import, ast.ImportFrom))]
+    return set(" ".join(statements).replace(".", " ").replace(",", " ").split())
+
+
+def test_no_file_outgrows_its_limit() -> None:
+    lines = {it: len(it.read_text().splitlines()) for it in PACKAGE.rglob("*.py")}
+    assert {file: count for file, count in lines.items() if count > MOST_LINES} == {}
+
+
+def test_only_the_lists_of_names_import_the_room_for_own_state() -> None:
+    importing = {it.name for it in PACKAGE.glob("*.py*") if "_own_state" in imported_words(it)}
+    assert importing == {"__init__.py", "_helper.py"}
+    assert [it for it in PACKAGE.rglob("*.py") if "_helper" in imported_words(it)] == []
+
+
+def test_one_file_library_is_current() -> None:
+    generate = runpy.run_path(str(ROOT / "scripts/checks/one_file.py"))["generate"]
+    assert LIBRARY.read_text() == generate(), "run scripts/checks/one_file.py"
+
+
+def test_one_file_library_defines_each_name_once_and_needs_no_other_package() -> None:
+    counts = collections.Counter(defined_names(LIBRARY))
+    assert [name for name, count in counts.items() if count > 1] == []
+    subprocess.run([sys.executable, "-I", "-S", LIBRARY], check=True)
+
+
+def test_package_has_all_names_of_the_one_file_library() -> None:
+    names, helper = defined_names(LIBRARY), importlib.import_module("outrigger._helper")
+    assert [it for it in names if not hasattr(helper, it)] == []
+    public = [it for it in names if it[0] != "_"]
+    assert "Machine" in public and set(public) <= set(outrigger.__all__)
+    assert all(getattr(helper, it) is getattr(outrigger, it) for it in public)
+
+
+def test_pickle_of_an_earlier_release_loads() -> None:
+    error = pickle.loads(b"coutrigger._helper\nRefused\n(Vsold out\ntR.")
+    assert (type(error), str(error)) == (outrigger.Refused, "sold out")
+
+
+@pytest.mark.parametrize("name", sorted(set(outrigger.__all__) - {"run"}))
+def test_class_shows_its_public_name_and_keeps_its_annotations(name: str) -> None:
+    kind = getattr(outrigger, name)
+    assert repr(kind) == f"<class 'outrigger.{name}'>"
+    assert pickle.loads(pickle.dumps(kind)) is kind
+    assert set(typing.get_type_hints(kind)) >= set(getattr(kind, "__annotations__", ()))
+    if issubclass(kind, Exception):
+        assert traceback.format_exception_only(kind("why")) == [f"outrigger.{name}: why\n"]
+
+
+def test_package_does_not_take_itself_for_the_package_of_a_program() -> None:
+    assert "package" not in _Files(outrigger.Machine()).for_hello()
