@@ -14,10 +14,20 @@ export type SqlInput = SqlValue | boolean | Date;
  */
 export type SqlParameter = SqlInput | object;
 
-/** Reads a column with JSON. An integer from 2^53 on is a `bigint`. `T` is your promise. */
+/**
+ * Reads a column with JSON. An integer from 2^53 on is a `bigint`. `T` is your promise.
+ * @example
+ * const { seats } = db.one('SELECT json_group_array(seat) AS seats FROM seats');
+ * const taken = fromJson<number[]>(seats);
+ */
 export function fromJson<T = unknown>(text: SqlValue): T;
 
-/** Reads a time that SQL has returned as text. One without a zone is in UTC, as in SQLite. */
+/**
+ * Reads a time that SQL has returned as text. One without a zone is in UTC, as in SQLite.
+ * @example
+ * const { midnight } = db.one("SELECT datetime('now', 'start of day') AS midnight");
+ * const elapsedMs = db.now.getTime() - toDate(midnight).getTime();
+ */
 export function toDate(text: SqlValue): Date;
 
 /** Milliseconds, or a sum such as `{ minutes: 1, seconds: 30 }`. */
@@ -146,17 +156,37 @@ export interface Message<A, Checked = A> extends Handle<'message', A, Checked> {
 export interface Reader {
   /** The cluster's time. SQL and timers use it, too, and `Sandbox` controls it. */
   readonly now: Date;
-  /** Returns the rows as arrays. */
+  /**
+   * Returns the rows as arrays.
+   * @example
+   * const rows = db.sql('SELECT seat, guest FROM seats WHERE seat IN (?)', [7, 8]);
+   */
   sql(statement: string, ...values: SqlParameter[]): SqlValue[][];
-  /** Like `sql` for each statement, but in one trip to the node. Returns the rows of each. */
+  /**
+   * Like `sql` for each statement, but in one trip to the node. Returns the rows of each.
+   * @example
+   * const [paid, held] = db.batch(
+   *   ['SELECT seat FROM seats WHERE paid'],
+   *   ['SELECT seat FROM seats WHERE NOT paid AND guest = ?', guest],
+   * );
+   */
   batch(...statements: (readonly [statement: string, ...values: SqlParameter[]])[]): SqlValue[][][];
-  /** Returns the rows as objects. Only a validator checks them; `T` is your promise. */
+  /**
+   * Returns the rows as objects. Only a validator checks them; `T` is your promise.
+   * @example
+   * const bookings = db.all<{ seat: number; guest: string }>('SELECT seat, guest FROM seats');
+   */
   all<T extends Row<T> = Record<string, SqlValue>>(
     statement: string,
     ...values: SqlParameter[]
   ): T[];
   all<V extends Validator>(row: V, statement: string, ...values: SqlParameter[]): Output<V>[];
-  /** Returns the first row, or `null`. */
+  /**
+   * Returns the first row, or `null`.
+   * @example
+   * const row = db.first<{ guest: string }>('SELECT guest FROM seats WHERE seat = ?', seat);
+   * if (row?.guest !== guest) throw new Refused('this seat is not yours');
+   */
   first<T extends Row<T> = Record<string, SqlValue>>(
     statement: string,
     ...values: SqlParameter[]
@@ -166,10 +196,18 @@ export interface Reader {
     statement: string,
     ...values: SqlParameter[]
   ): Output<V> | null;
-  /** Returns the only row. Without one, it refuses with `NotFound`. */
+  /**
+   * Returns the only row. Without one, it refuses with `NotFound`.
+   * @example
+   * const { taken } = db.one<{ taken: number }>('SELECT count(*) AS taken FROM seats');
+   */
   one<T extends Row<T> = Record<string, SqlValue>>(statement: string, ...values: SqlParameter[]): T;
   one<V extends Validator>(row: V, statement: string, ...values: SqlParameter[]): Output<V>;
-  /** Returns `null` if no workflow with this id is kept. `R` is your promise. */
+  /**
+   * Returns `null` if no workflow with this id is kept. `R` is your promise.
+   * @example
+   * const isOpen = db.workflow(`checkout/${seat}`)?.state === 'running';
+   */
   workflow<R = unknown>(id: string): WorkflowStatus<R> | null;
 }
 
@@ -179,40 +217,90 @@ export interface Transaction extends Reader {
   readonly index: number;
   /** The name in the client's token or certificate. */
   readonly caller: string | null;
-  /** Like `Math.random`, but it follows from the entry. Clients can predict it: not for secrets. */
+  /**
+   * Like `Math.random`, but it follows from the entry. Clients can predict it: not for secrets.
+   * @example
+   * const luckySeat = 1 + Math.floor(tx.random() * 100);
+   */
   random(): number;
-  /** Like `sql`, but returns how many rows the statement has inserted, changed or deleted. */
+  /**
+   * Like `sql`, but returns how many rows the statement has inserted, changed or deleted.
+   * @example
+   * if (!tx.execute('UPDATE seats SET paid = 1 WHERE seat = ?', seat))
+   *   throw new Refused(`seat ${seat} is not booked`);
+   */
   execute(statement: string, ...values: SqlParameter[]): number;
   /**
    * Runs the statement for each array of values, or object. Returns the count of all changed rows.
    * The rows of an array travel to the node together.
+   * @example
+   * tx.executeMany('INSERT INTO seats (seat, guest) VALUES (?, ?)', [[8, 'bob'], [9, 'eve']]);
    */
   executeMany(statement: string, rows: Iterable<object>): number;
-  /** An exception undoes the statements, timers and effects of `block`. The command can catch it. */
+  /**
+   * An exception undoes the statements, timers and effects of `block`. The command can catch it.
+   * @example
+   * const take = (it: number) => tx.sql('INSERT INTO seats (seat, guest) VALUES (?, ?)', it, guest);
+   * try {
+   *   tx.savepoint(() => [6, 7].forEach(take)); // Both seats, or neither.
+   * } catch (error) {
+   *   if (!(error instanceof ConstraintFailed)) throw error;
+   *   take(20);
+   * }
+   */
   savepoint<T>(block: () => T): T;
-  /** Calls a timer or a command of the app after this time, once. Returns an id. */
+  /**
+   * Calls a timer or a command of the app after this time, once. Returns an id.
+   * @example
+   * const timer = tx.after({ minutes: 15 }, release, { seat });
+   */
   after<A>(delay: Duration, timer: Timer<A> | Command<A, unknown>, args: NoInfer<A>): string;
   after(delay: Duration, timer: Timer<NoArgs> | Command<NoArgs, unknown>): string;
-  /** Cancels a timer, also one that has failed. Returns whether there was one. */
+  /**
+   * Cancels a timer, also one that has failed. Returns whether there was one.
+   * @example
+   * const timer = tx.after({ minutes: 15 }, release, { seat });
+   * tx.cancel(timer); // To cancel it in a later command, store the id in a row.
+   */
   cancel(timer: string | null): boolean;
-  /** Asks for an effect of the app. It runs after the commit, at least once. Returns its id. */
+  /**
+   * Asks for an effect of the app. It runs after the commit, at least once. Returns its id.
+   * @example
+   * tx.effect(charge, { seat });
+   */
   effect<A>(effect: Effect<A, unknown, unknown>, args: NoInfer<A>): string;
   effect(effect: Effect<NoArgs, unknown, unknown>): string;
-  /** Starts a workflow, and returns its id. Refuses with `WorkflowExists` while one with `id` is kept. */
+  /**
+   * Starts a workflow, and returns its id. Refuses with `WorkflowExists` while one with `id` is kept.
+   * @example
+   * tx.start(checkout, { seat }, { id: `checkout/${seat}` });
+   */
   start<A>(
     workflow: Workflow<A, unknown>,
     args: NoInfer<A>,
     options?: { id?: string | undefined },
   ): string;
   start(workflow: Workflow<NoArgs, unknown>): string;
-  /** Keeps a message for `flow.receive` of this workflow. Refuses with `NoWorkflow` or `TooManyMessages`. */
+  /**
+   * Keeps a message for `flow.receive` of this workflow. Refuses with `NoWorkflow` or `TooManyMessages`.
+   * @example
+   * tx.send(`checkout/${seat}`, confirmed, { by: guest });
+   */
   send<A>(id: string, message: Message<A, unknown>, args: NoInfer<A>): void;
   send(id: string, message: Message<NoArgs, unknown>): void;
-  /** Throws `Cancelled` in a workflow. Returns false if it has ended, does not exist, or was cancelled before. */
+  /**
+   * Throws `Cancelled` in a workflow. Returns false if it has ended, does not exist, or was cancelled before.
+   * @example
+   * if (!tx.cancelWorkflow(`checkout/${seat}`)) throw new Refused('the checkout has ended');
+   */
   cancelWorkflow(id: string): boolean;
 }
 
-/** One try of an effect. */
+/**
+ * One try of an effect.
+ * @example
+ * await payments.charge(seat, { idempotencyKey: effect.id });
+ */
 export interface Attempt {
   /** The same in each try. Give it to the receiver, so that it can drop repetitions. */
   readonly id: string;
@@ -266,12 +354,21 @@ type RefusalClass = new (...all: any) => Refused;
  *
  * The leader runs each command, timer and outcome, and all nodes repeat what it wrote. So it may use
  * the clock and any library. It runs again if its leader fails first: act outside only in an effect.
+ * @example
+ * const app = new App('cinema', { migrations: 'migrations', edition: 2027 });
  */
 export class App {
   constructor(name: string, options: AppOptions);
   readonly name: string;
 
-  /** Adds a function that changes the tables. Clients call it by its name. */
+  /**
+   * Adds a function that changes the tables. Clients call it by its name.
+   * @example
+   * const book = app.command('book', (tx, { seat, guest }: { seat: number; guest: string }) => {
+   *   if (tx.first('SELECT 1 FROM seats WHERE seat = ?', seat)) throw new Refused('it is taken');
+   *   tx.sql('INSERT INTO seats (seat, guest) VALUES (?, ?)', seat, guest);
+   * });
+   */
   command<R, A extends object = NoArgs>(
     name: string,
     run: (tx: Transaction, args: A) => R & Sendable<R>,
@@ -282,7 +379,14 @@ export class App {
     run: (tx: Transaction, args: Output<V, A>) => R & Sendable<R>,
   ): Command<Input<V, A>, Received<R>>;
 
-  /** Adds a function that reads. It runs beside the commands. */
+  /**
+   * Adds a function that reads. It runs beside the commands.
+   * @example
+   * const guestOf = app.query('guestOf', (db, { seat }: { seat: number }) => {
+   *   const row = db.first<{ guest: string }>('SELECT guest FROM seats WHERE seat = ?', seat);
+   *   return row?.guest ?? null;
+   * });
+   */
   query<R, A extends object = NoArgs>(
     name: string,
     run: (db: Reader, args: A) => R & Sendable<R>,
@@ -293,7 +397,13 @@ export class App {
     run: (db: Reader, args: Output<V, A>) => R & Sendable<R>,
   ): Query<Input<V, A>, Received<R>>;
 
-  /** Adds a function for `tx.after`. No client can call it. */
+  /**
+   * Adds a function for `tx.after`. No client can call it.
+   * @example
+   * const release = app.timer('release', (tx, { seat }: { seat: number }) => {
+   *   tx.sql('DELETE FROM seats WHERE seat = ? AND NOT paid', seat);
+   * });
+   */
   timer<A extends object = NoArgs>(name: string, run: (tx: Transaction, args: A) => void): Timer<A>;
   timer<V extends Validator<object>>(
     name: string,
@@ -301,7 +411,13 @@ export class App {
     run: (tx: Transaction, args: Output<V>) => void,
   ): Timer<Input<V, never>>;
 
-  /** Adds a timer that runs at the times of `cron`, such as `0 3 * * *`. The default zone is UTC. */
+  /**
+   * Adds a timer that runs at the times of `cron`, such as `0 3 * * *`. The default zone is UTC.
+   * @example
+   * app.every('clearHall', { cron: '0 3 * * *', zone: 'Europe/Berlin' }, (tx) => {
+   *   tx.sql('DELETE FROM seats');
+   * });
+   */
   every(
     name: string,
     schedule: { cron: string; zone?: string },
@@ -311,6 +427,10 @@ export class App {
   /**
    * Adds a function that acts outside, on the leader's node. It can be async. After an exception, it
    * is tried again. `Refused` gives it up. Its result must be JSON, so not the `Response` of `fetch`.
+   * @example
+   * const charge = app.effect('charge', { tries: 5 }, (effect, { seat }: { seat: number }) =>
+   *   payments.charge(seat, { idempotencyKey: effect.id }),
+   * );
    */
   effect<R, A extends object = NoArgs>(
     name: string,
@@ -322,7 +442,13 @@ export class App {
     run: ((effect: Attempt, args: Output<V, A>) => R | PromiseLike<R>) & SendsJson<R>,
   ): Effect<Input<V, A>, Received<R>, Output<V, A>>;
 
-  /** Adds a function that runs once when this effect has ended, with the effect's arguments. */
+  /**
+   * Adds a function that runs once when this effect has ended, with the effect's arguments.
+   * @example
+   * app.outcome('charged', charge, (tx, outcome, { seat }) => {
+   *   tx.sql('UPDATE seats SET paid = ? WHERE seat = ?', outcome.error === null, seat);
+   * });
+   */
   outcome<R, Checked>(
     name: string,
     effect: Effect<never, R, Checked>,
@@ -333,6 +459,16 @@ export class App {
    * Adds a process of many steps, as a generator: `function* (flow, args) { yield* flow.call(…) }`. Each
    * wake-up runs it from its beginning, so it must ask for the same steps each time. An ended workflow
    * is deleted after `keep`, by default seven days.
+   * @example
+   * const checkout = app.workflow('checkout', function* (flow, { seat }: { seat: number }) {
+   *   try {
+   *     yield* flow.receive(confirmed, { timeout: { minutes: 15 } });
+   *     yield* flow.effect(charge, { seat });
+   *   } catch (error) {
+   *     if (!(error instanceof Refused)) throw error;
+   *     yield* flow.call(release, { seat });
+   *   }
+   * });
    */
   workflow<R, A extends object = NoArgs>(
     name: string,
@@ -344,20 +480,30 @@ export class App {
     run: ((flow: Flow<NoInfer<Input<V, A>>>, args: Output<V, A>) => Steps<R>) & SendsJson<R>,
   ): Workflow<Input<V, A>, Received<R>>;
 
-  /** Adds a type of message, for `tx.send` and `flow.receive`. Its content is one object, like arguments. */
+  /**
+   * Adds a type of message, for `tx.send` and `flow.receive`. Its content is one object, like arguments.
+   * @example
+   * const confirmed = app.message<{ by: string }>('confirmed');
+   */
   message<A extends object = NoArgs>(name: string): Message<A>;
   message<V extends Validator<object>>(
     name: string,
     options: { args: V },
   ): Message<Input<V, never>, Output<V>>;
 
-  /** Answers Outrigger until standard input ends. From now on, standard output goes to its log. */
+  /**
+   * Answers Outrigger until standard input ends. From now on, standard output goes to its log.
+   * @example
+   * if (isMain(import.meta)) app.run(); // Start it with: outrigger dev -- node cinema.js
+   */
   run(): void;
 }
 
 /**
  * `if (isMain(import.meta)) app.run()` lets tests and clients import the program. In a bundle, it tells
  * whether Outrigger has started the process.
+ * @example
+ * if (isMain(import.meta)) app.run();
  */
 export function isMain(meta: object): boolean;
 
@@ -369,7 +515,12 @@ export interface Wait<R> {
   [Symbol.iterator](): Steps<R>;
 }
 
-/** A single step, which `all` and `first` also take. */
+/**
+ * A single step, which `all` and `first` also take.
+ * @example
+ * const payment = flow.effect(charge, { seat }); // Nothing has happened yet.
+ * const receipt = yield* payment;
+ */
 export interface Step<R> extends Wait<R> {
   readonly kind: 'call' | 'effect' | 'sleep' | 'receive' | 'child';
 }
@@ -385,37 +536,88 @@ export interface Flow<Args = any> {
   readonly id: string;
   /** When the last step has ended, or the workflow has started. It is the same in each replay. */
   readonly now: Date;
-  /** Runs a command or a timer of the app, exactly once. Throws its refusal. */
+  /**
+   * Runs a command or a timer of the app, exactly once. Throws its refusal.
+   * @example
+   * yield* flow.call(book, { seat, guest });
+   */
   call<A, R>(command: Command<A, R>, args: NoInfer<A>): Step<R>;
   call<A>(timer: Timer<A>, args: NoInfer<A>): Step<null>;
   call<R>(command: Command<NoArgs, R>): Step<R>;
   call(timer: Timer<NoArgs>): Step<null>;
-  /** Runs an effect of the app, at least once. Throws `GivenUp`. */
+  /**
+   * Runs an effect of the app, at least once. Throws `GivenUp`.
+   * @example
+   * const receipt = yield* flow.effect(charge, { seat });
+   */
   effect<A, R>(effect: Effect<A, R, unknown>, args: NoInfer<A>): Step<R>;
   effect<R>(effect: Effect<NoArgs, R, unknown>): Step<R>;
+  /**
+   * Waits by the cluster's time.
+   * @example
+   * yield* flow.sleep({ days: 3 });
+   */
   sleep(delay: Duration): Step<null>;
-  /** Gives the next message of this type, also one that has come earlier. Throws `TimedOut`. */
+  /**
+   * Gives the next message of this type, also one that has come earlier. Throws `TimedOut`.
+   * @example
+   * const { by } = yield* flow.receive(confirmed, { timeout: { minutes: 15 } });
+   */
   receive<Checked>(
     message: Message<never, Checked>,
     options?: { timeout?: Duration | undefined },
   ): Step<Checked>;
-  /** Runs another workflow of the app. Throws its refusal. */
+  /**
+   * Runs another workflow of the app. Throws its refusal.
+   * @example
+   * yield* flow.child(checkout, { seat });
+   */
   child<A, R>(workflow: Workflow<A, R>, args: NoInfer<A>): Step<R>;
   child<R>(workflow: Workflow<NoArgs, R>): Step<R>;
-  /** Runs the steps at the same time. When all have ended, it gives their results, or throws the first refusal. */
+  /**
+   * Runs the steps at the same time. When all have ended, it gives their results, or throws the first refusal.
+   * @example
+   * const receipts = yield* flow.all(...[7, 8, 9].map((seat) => flow.effect(charge, { seat })));
+   */
   all<S extends Step<unknown>[]>(...steps: S): Wait<{ [At in keyof S]: ResultOf<S[At]> }>;
-  /** Gives the position and the result of the step that ends first, and cancels the other steps. */
+  /**
+   * Gives the position and the result of the step that ends first, and cancels the other steps.
+   * @example
+   * const [position] = yield* flow.first(flow.receive(confirmed), flow.sleep({ hours: 1 }));
+   * if (position === 1) yield* flow.call(release, { seat });
+   */
   first<S extends Step<unknown>[]>(
     ...steps: S
   ): Wait<{ [At in keyof S]: [position: Position<At>, result: ResultOf<S[At]>] }[number]>;
-  /** False for a workflow that has passed this place before the code had it. Write the name as a literal. */
+  /**
+   * False for a workflow that has passed this place before the code had it. Write the name as a literal.
+   * @example
+   * // A step that the earlier version did not have.
+   * if (flow.changed('grace period')) yield* flow.sleep({ minutes: 5 });
+   * yield* flow.call(release, { seat });
+   */
   changed(name: string): boolean;
   /**
    * Says that the steps from here on undo nothing, so that a cancellation can reach them. Call it after
    * you have handled a refusal, if the workflow goes on with its work.
+   * @example
+   * try {
+   *   yield* flow.effect(charge, { seat });
+   * } catch (error) {
+   *   if (!(error instanceof GivenUp)) throw error;
+   *   yield* flow.call(release, { seat });
+   *   flow.endCompensation();
+   * }
+   * yield* flow.receive(confirmed);
    */
   endCompensation(): void;
-  /** Begins the workflow again, with an empty journal. Its id and its unread messages stay. */
+  /**
+   * Begins the workflow again, with an empty journal. Its id and its unread messages stay.
+   * @example
+   * yield* flow.effect(charge, { seat });
+   * yield* flow.sleep({ days: 30 });
+   * yield* flow.again({ seat, guest }); // A subscription: its journal never grows beyond a month.
+   */
   again(...args: NoArgs extends Args ? [args?: Args] : [args: Args]): Wait<never>;
 }
 
@@ -457,20 +659,34 @@ export interface WatchOptions {
 /**
  * Calls the functions of an app. Create one client and keep it. It repeats a request until it has an
  * answer, and a command is applied once. Requests that are in progress together have no order.
+ * @example
+ * const client = new AppClient(['node1:6003', 'node2:6003', 'node3:6003'], { timeoutMs: 10_000 });
  */
 export class AppClient {
   /** An endpoint is `host:port` or a URL; one text can have several, with commas. */
   constructor(endpoints?: string | readonly string[], options?: ClientOptions);
-  /** Rejects with the program's `Refused`, or with `CommandFailed`, `Unavailable`, `Committed` or `Unknown`. */
+  /**
+   * Rejects with the program's `Refused`, or with `CommandFailed`, `Unavailable`, `Committed` or `Unknown`.
+   * @example
+   * await client.call(book, { seat: 8, guest: 'bob' }, { idempotencyKey: 'request 4711' });
+   */
   call<A, R>(command: Command<A, R>, args: NoInfer<A>, options?: CallOptions): Promise<R>;
   call<R>(command: Command<NoArgs, R>): Promise<R>;
-  /** Rejects with the program's `Refused`, or with `QueryFailed` or `Unavailable`. */
+  /**
+   * Rejects with the program's `Refused`, or with `QueryFailed` or `Unavailable`.
+   * @example
+   * const guest = await client.query(guestOf, { seat: 7 });
+   */
   query<A, R>(query: Query<A, R>, args: NoInfer<A>): Promise<R>;
   query<R>(query: Query<NoArgs, R>): Promise<R>;
   /**
    * Yields the result of a query now, and again whenever it has changed. To end it, leave the loop.
    * It moves to another node by itself, and never yields an older value after a newer one. A slow
    * loop skips values, and gets the newest. Throws what `query` rejects with.
+   * @example
+   * for await (const guest of client.watch(guestOf, { seat: 7 })) {
+   *   if (guest === null) break; // The seat is free.
+   * }
    */
   watch<A, R>(
     query: Query<A, R>,
@@ -478,7 +694,11 @@ export class AppClient {
     options?: WatchOptions,
   ): AsyncGenerator<R, void, void>;
   watch<R>(query: Query<NoArgs, R>): AsyncGenerator<R, void, void>;
-  /** Waits for the requests in progress. Then it closes the session and the connections, except those of watches. */
+  /**
+   * Waits for the requests in progress. Then it closes the session and the connections, except those of watches.
+   * @example
+   * await client.close();
+   */
   close(): Promise<void>;
 }
 
@@ -496,6 +716,8 @@ export interface Waiting<Checked = unknown, R = unknown> {
 /**
  * Runs an app on empty tables, with the node's own code. It needs `outrigger` on the PATH. Time
  * passes only in `advance`, and no effect runs. The test gets all exceptions, also those of timers.
+ * @example
+ * const cinema = new Sandbox(app, { now: new Date('2027-03-01T18:00Z') });
  */
 export class Sandbox {
   /**
@@ -504,31 +726,69 @@ export class Sandbox {
    */
   constructor(app: App, options?: { now?: Date; data?: string });
   readonly now: Date;
+  /**
+   * Runs a command, and returns its result. Throws what the command throws.
+   * @example
+   * cinema.call(book, { seat: 8, guest: 'bob' });
+   * assert.throws(() => cinema.call(book, { seat: 8, guest: 'eve' }), Refused);
+   */
   call<A, R>(
     command: Command<A, R>,
     args: NoInfer<A>,
     options?: CallOptions & { caller?: string | undefined },
   ): R;
   call<R>(command: Command<NoArgs, R>): R;
+  /**
+   * Runs a query, and returns its result.
+   * @example
+   * assert.equal(cinema.query(guestOf, { seat: 7 }), 'ann');
+   */
   query<A, R>(query: Query<A, R>, args: NoInfer<A>): R;
   query<R>(query: Query<NoArgs, R>): R;
-  /** Reads, as `outrigger sql` does. */
+  /**
+   * Reads, as `outrigger sql` does.
+   * @example
+   * assert.deepEqual(cinema.sql('SELECT guest FROM seats WHERE seat = ?', 7), [['ann']]);
+   */
   sql(statement: string, ...values: SqlParameter[]): SqlValue[][];
-  /** Like `workflow` of a query. */
+  /**
+   * Like `workflow` of a query.
+   * @example
+   * assert.equal(cinema.workflow('checkout/7')?.state, 'running');
+   */
   workflow<R = unknown>(id: string): WorkflowStatus<R> | null;
-  /** Lets time pass. Each timer fires at its own time. */
+  /**
+   * Lets time pass. Each timer fires at its own time.
+   * @example
+   * cinema.advance({ minutes: 15 });
+   * assert.equal(cinema.query(guestOf, { seat: 7 }), null);
+   */
   advance(time: Duration): void;
-  /** Returns the effects that wait, the oldest first: all, or those of one function. */
+  /**
+   * Returns the effects that wait, the oldest first: all, or those of one function.
+   * @example
+   * assert.deepEqual(cinema.effects(charge).map((it) => it.args.seat), [7]);
+   */
   effects(): Waiting[];
   effects<R, Checked>(effect: Effect<never, R, Checked>): Waiting<Checked, R>[];
-  /** Ends an effect, as if it had returned `result`, or was given up with `error`. */
+  /**
+   * Ends an effect, as if it had returned `result`, or was given up with `error`.
+   * @example
+   * for (const it of cinema.effects(charge)) cinema.finish(it, { error: 'the card was declined' });
+   */
   finish<W extends Waiting>(effect: W, end?: { result: W['result'] } | { error: string }): void;
   /**
    * Goes on with another version of the app, and runs its new migrations. If a waiting workflow does
    * not fit that version, it throws, and the old version stays.
+   * @example
+   * cinema.upgrade(nextVersion.app);
    */
   upgrade(app: App): void;
-  /** Deletes the tables. */
+  /**
+   * Deletes the tables.
+   * @example
+   * cinema.close();
+   */
   close(): void;
 }
 

@@ -1,10 +1,13 @@
 // docs/typescript-reference.md has each export of outrigger.d.ts with its real signature, and no other.
 // The page declares a name in a block "ts signature", or in a row of a table that begins with `class`.
+// Each method in outrigger.d.ts also has an `@example`, and the compiler accepts all examples.
 
 const assert = require('node:assert/strict');
+const { spawnSync } = require('node:child_process');
 const fs = require('node:fs');
 const { join } = require('node:path');
 const { test } = require('node:test');
+const { Project } = require('./project.js');
 
 const read = (path) => fs.readFileSync(join(__dirname, '..', path), 'utf8');
 const PAGE = read('../docs/typescript-reference.md');
@@ -121,4 +124,68 @@ test('changed declarations are noticed', () => {
       changed,
     );
   }
+});
+
+/** Returns the example of each function, class and method. The first overload has the comment. */
+function examples(types) {
+  const found = new Map();
+  const declaration =
+    /(\/\*\*(?:(?!\*\/).)*\*\/\n)?^(?:export (function|class|interface) (\w+)| {2}(\w+)[<(])/gms;
+  let owner;
+  for (const [, comment = '', kind, top, method] of types.matchAll(declaration)) {
+    owner = top ?? owner;
+    const name = top ?? `${owner}.${method}`;
+    const example = comment.split('@example\n')[1]?.replace(/^ *\*(\/| )/gm, '');
+    const isMain = top ? kind === 'function' || example : method !== 'constructor';
+    if (isMain && !found.has(name)) found.set(name, example);
+  }
+  return found;
+}
+
+const GIVEN = `
+import { App, AppClient, ConstraintFailed, GivenUp, Refused, Sandbox } from 'outrigger';
+import { fromJson, isMain, toDate } from 'outrigger';
+import type { Attempt, Flow, Reader, Steps, Transaction } from 'outrigger';
+declare const payments: { charge(seat: number, _: { idempotencyKey: string }): Promise<string> };
+declare const assert: {
+  equal<T>(found: T, expected: NoInfer<T>): void;
+  deepEqual<T>(found: T, expected: NoInfer<T>): void;
+  throws(act: () => unknown, kind: unknown): void;
+};
+declare const seat: number, guest: string, nextVersion: { app: App };
+declare const client: AppClient, cinema: Sandbox;`;
+const IN_A_WORKFLOW = 'function* (flow: Flow<{ seat: number; guest: string }>): Steps';
+const HEADS = {
+  Reader: 'function (db: Reader)',
+  fromJson: 'function (db: Reader)',
+  toDate: 'function (db: Reader)',
+  Transaction: 'function (tx: Transaction)',
+  Attempt: 'async function (effect: Attempt)',
+  Flow: IN_A_WORKFLOW,
+  Step: IN_A_WORKFLOW,
+};
+
+test('each function and method has an example', () => {
+  const found = examples(TYPES);
+  const without = [...found.keys()].filter((it) => !found.get(it));
+  assert.deepEqual(without, []);
+  for (const it of ['App', 'AppClient', 'Sandbox', 'Flow.again']) assert.ok(found.has(it), it);
+});
+
+const skip = spawnSync('tsc', ['--version']).error && 'tsc is not installed';
+
+test('examples of App are a program, and the other examples fit that program', { skip }, (t) => {
+  const parts = [...examples(TYPES)].map(([name, example]) => {
+    const [owner] = name.split('.');
+    return owner === 'App' ? example : `(${HEADS[owner] ?? 'async function ()'} {\n${example}});`;
+  });
+  const project = new Project(t);
+  project.write({
+    'node_modules/outrigger/package.json': read('package.json'),
+    'node_modules/outrigger/outrigger.d.ts': TYPES,
+    'cinema.mts': [GIVEN, ...parts].join('\n'),
+  });
+  const options = '--strict --noEmit --skipDefaultLibCheck --module nodenext --lib es2022';
+  const ended = spawnSync('tsc', [...options.split(' '), 'cinema.mts'], { cwd: project.root });
+  assert.equal(ended.status, 0, `${ended.stdout}`);
 });
