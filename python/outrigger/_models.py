@@ -278,7 +278,7 @@ def _as_input(value: Any, kind: Any) -> Any:
     base, inner = typing.get_origin(kind) or kind, typing.get_args(kind)
     if not isinstance(value, (dict, list)) or base is Literal:
         return value
-    if base is typing.Annotated or not isinstance(base, type) or base.__name__ == "UnionType":
+    if base is typing.Annotated or not isinstance(base, type) or base is types.UnionType:
         return functools.reduce(_as_input, inner[:1] if base is typing.Annotated else inner, value)
     if isinstance(value, list):
         kinds = [it for it in inner if it is not ...] or [*fields_of(base).values()] or [Any]
