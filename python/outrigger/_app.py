@@ -71,6 +71,10 @@ class App:
 
     The leader runs each command, timer and outcome, and all nodes repeat what it wrote. So it may use
     the clock and any library. It runs again if its leader fails first: act outside only in an effect.
+
+    ```python
+    app = App("cinema", "migrations", edition=2027)
+    ```
     """
 
     def __init__(self, name: str, migrations: str | os.PathLike[str] | Mapping[str, str], *,
@@ -100,19 +104,49 @@ class App:
         self._workflows: dict[str, dict[str, int]] = {}
 
     def command(self, function: F) -> F:
-        """`function(tx, …)` changes the tables. Clients call it by its name."""
+        """`function(tx, …)` changes the tables. Clients call it by its name.
+
+        ```python
+        @app.command
+        def book(tx: Transaction, seat: int, guest: str) -> None:
+            if tx.sql("SELECT 1 FROM seats WHERE seat = ?", seat):
+                raise Refused(f"seat {seat} is taken")
+            tx.sql("INSERT INTO seats (seat, guest) VALUES (?, ?)", seat, guest)
+        ```
+        """
         return self._add("command", function, timer=function.__name__)
 
     def query(self, function: F) -> F:
-        """`function(db, …)` reads. It runs beside the commands, for at most 30 seconds."""
+        """`function(db, …)` reads. It runs beside the commands, for at most 30 seconds.
+
+        ```python
+        @app.query
+        def guest_of(db: Reader, seat: int) -> str | None:
+            return db.first(str, "SELECT guest FROM seats WHERE seat = ?", seat)
+        ```
+        """
         return self._add("query", function)
 
     def timer(self, function: F) -> F:
-        """`function(tx, …)` is for `tx.after`. No client can call it."""
+        """`function(tx, …)` is for `tx.after`. No client can call it.
+
+        ```python
+        @app.timer
+        def release(tx: Transaction, seat: int) -> None:
+            tx.sql("DELETE FROM seats WHERE seat = ? AND NOT paid", seat)
+        ```
+        """
         return self._add("timer", function, timer=function.__name__)
 
     def every(self, cron: str, zone: str = "UTC") -> Callable[[F], F]:
-        """`function(tx)` runs at these times: minute, hour, day, month and weekday, as for cron."""
+        """`function(tx)` runs at these times: minute, hour, day, month and weekday, as for cron.
+
+        ```python
+        @app.every("0 3 * * *", zone="Europe/Berlin")
+        def clear_hall(tx: Transaction) -> None:
+            tx.sql("DELETE FROM seats")
+        ```
+        """
         def add(function: F) -> F:
             self._schedules[function.__name__] = {"cron": cron, "zone": zone}
             return function if function in self._plans else self.timer(function)
@@ -138,6 +172,12 @@ class App:
         At its timeout, an `async` effect is cancelled, and that counts as a try.
 
         A long effect can look at `effect.is_cancelled`, and raise an exception to end early.
+
+        ```python
+        @app.effect(tries=5)
+        def charge(effect: Effect, seat: int) -> str:
+            return payments.charge(seat, idempotency_key=effect.id)
+        ```
         """
         if tries is not None and tries < 1:
             raise ValueError(f"tries must be 1 or more, not {tries}")
@@ -161,6 +201,16 @@ class App:
 
         It runs again from its beginning at each wake-up, so it must be deterministic.
         An ended workflow is deleted after `keep`: by default, seven days.
+
+        ```python
+        @app.workflow
+        async def checkout(flow: Flow, seat: int) -> None:
+            try:
+                await flow.receive(Confirmed, timeout=timedelta(minutes=15))
+                await flow.effect(charge, seat)
+            except (TimedOut, GivenUp, Cancelled):
+                await flow.call(release, seat)
+        ```
         """
         if keep is not None and not (isinstance(keep, timedelta) and keep >= timedelta()):
             raise ValueError(f"keep must be a timedelta that is not negative, not {keep!r}")
@@ -175,7 +225,14 @@ class App:
         return add(function) if function else add
 
     def outcome(self, effect: Callable[..., Any]) -> Callable[[F], F]:
-        """`function(tx, outcome, …)` runs once when this effect has ended, with its arguments."""
+        """`function(tx, outcome, …)` runs once when this effect has ended, with its arguments.
+
+        ```python
+        @app.outcome(charge)
+        def charged(tx: Transaction, outcome: Outcome[str], seat: int) -> None:
+            tx.sql("UPDATE seats SET paid = ? WHERE seat = ?", outcome.error is None, seat)
+        ```
+        """
         plan = self._plans.get(effect, {})
         if "effect" not in plan or "then" in plan:
             raise TypeError("write @app.outcome(EFFECT), once for a function with @app.effect")
@@ -197,7 +254,13 @@ class App:
         return function
 
     def run(self) -> None:
-        """Answers Outrigger until standard input ends. From now on, `print` goes to its log."""
+        """Answers Outrigger until standard input ends. From now on, `print` goes to its log.
+
+        ```python
+        if __name__ == "__main__":
+            app.run()  # Start it with: outrigger dev -- python3 cinema.py
+        ```
+        """
         if sys.stdin.isatty():
             sys.exit(f"Start this program with: outrigger dev -- python3 {sys.argv[0]}")
         warnings.simplefilter("ignore", FloatWarning, append=True)  # The node logs them.

@@ -73,7 +73,13 @@ class Caller:
     _key: str | None = None
 
     def with_key(self: C, key: str) -> C:  # noqa: PYI019 (Self needs Python 3.11.)
-        """Returns a client for one command. For a day, a repetition gets the first answer."""
+        """Returns a client for one command. For a day, a repetition gets the first answer.
+
+        ```python
+        client.with_key("request 4711").call(book, 9, "eve")
+        client.with_key("request 4711").call(book, 9, "eve")  # It is not refused, and changes nothing.
+        ```
+        """
         keyed = copy.copy(self)
         keyed._key = str(key)
         return keyed
@@ -101,7 +107,12 @@ class _Remote(Caller):
         self._client = Client(endpoints, timeout, token)
 
     def close(self) -> None:
-        """Closes the idle connections."""
+        """Closes the idle connections.
+
+        ```python
+        client.close()
+        ```
+        """
         self._client.close()
 
     def _exchange(self, is_query: bool, text: str, scope: dict[str, Any]) -> str:
@@ -117,14 +128,33 @@ class AppClient(_Remote):
     """Takes the arguments of `Client`, and repeats a request as that does: it is applied once.
 
     Raises the program's own `Refused`, or `CommandFailed`, `Unavailable`, `Committed` or `Unknown`.
+
+    ```python
+    client = AppClient(["node1:6003", "node2:6003", "node3:6003"], timeout=10)
+    ```
     """
 
     def call(self, command: Callable[Concatenate[Transaction, P], T], /,
              *args: P.args, **kwargs: P.kwargs) -> T:
+        """Runs a command once, and returns its result. After `Unknown`, the command may have been applied.
+
+        ```python
+        try:
+            client.call(book, 8, "bob")
+        except Refused as reason:
+            print(f"not booked: {reason}")
+        ```
+        """
         return self._invoke(False, command, args, kwargs)  # type: ignore[no-any-return]
 
     def query(self, query: Callable[Concatenate[Reader, P], T], /,
               *args: P.args, **kwargs: P.kwargs) -> T:
+        """Runs a query, and returns its result. The query sees each command that has been answered.
+
+        ```python
+        guest = client.query(guest_of, 7)
+        ```
+        """
         return self._invoke(True, query, args, kwargs)  # type: ignore[no-any-return]
 
     def watch(self, query: Callable[Concatenate[Reader, P], T], /,
@@ -133,6 +163,12 @@ class AppClient(_Remote):
 
         It moves to another node by itself, and never yields an older value after a newer one. A slow
         loop skips values, and gets the newest. Raises what `query` raises.
+
+        ```python
+        for guest in client.watch(guest_of, 12):
+            if guest is None:
+                break  # The seat is free.
+        ```
         """
         from ._watch import Watch, follow  # Slows down the start.
 
@@ -144,26 +180,54 @@ class AsyncAppClient(_Remote):
     """Like `AppClient`, for asyncio. Any number of tasks can call at once, and each timeout counts from its call.
 
     A command whose task is cancelled may still be applied.
+
+    ```python
+    client = AsyncAppClient(["node1:6003", "node2:6003", "node3:6003"], timeout=10)
+    ```
     """
 
     async def call(self, command: Callable[Concatenate[Transaction, P], T], /,
                    *args: P.args, **kwargs: P.kwargs) -> T:
+        """Runs a command once, and returns its result. After `Unknown`, the command may have been applied.
+
+        ```python
+        await asyncio.gather(client.call(book, 10, "kim"), client.call(book, 11, "lee"))
+        ```
+        """
         return await self._invoke_async(False, command, args, kwargs)  # type: ignore[no-any-return]
 
     async def query(self, query: Callable[Concatenate[Reader, P], T], /,
                     *args: P.args, **kwargs: P.kwargs) -> T:
+        """Runs a query, and returns its result. The query sees each command that has been answered.
+
+        ```python
+        guest = await client.query(guest_of, 7)
+        ```
+        """
         return await self._invoke_async(True, query, args, kwargs)  # type: ignore[no-any-return]
 
     def watch(self, query: Callable[Concatenate[Reader, P], T], /,
               *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[T, None]:
-        """Like `AppClient.watch`, for `async for`. It needs no thread, and also ends when its task is cancelled."""
+        """Like `AppClient.watch`, for `async for`. It needs no thread, and also ends when its task is cancelled.
+
+        ```python
+        async for guest in client.watch(guest_of, 12):
+            if guest is None:
+                break  # The seat is free.
+        ```
+        """
         from ._watch import Watch, follow_async
 
         it = describe(query)
         return follow_async(Watch(self._link(), self._client._timeout, it, it.write_args(args, kwargs, "deterministic")))
 
     def close(self) -> None:
-        """Closes the idle connections."""
+        """Closes the idle connections.
+
+        ```python
+        client.close()
+        ```
+        """
         self._link().close()
 
     def _link(self) -> AsyncLink:

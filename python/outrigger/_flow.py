@@ -56,7 +56,13 @@ class Journal(msgspec.Struct):
 
 
 class Step(Generic[T_co]):
-    """Nothing happens until the workflow awaits it, or gives it to `flow.all` or `flow.first`."""
+    """Nothing happens until the workflow awaits it, or gives it to `flow.all` or `flow.first`.
+
+    ```python
+    payment = flow.effect(charge, seat)  # Nothing has happened yet.
+    receipt = await payment
+    ```
+    """
 
     __slots__ = ("_args", "_handled", "_kind", "_kwargs", "_refusal", "_target")
 
@@ -93,13 +99,24 @@ class Flow:
 
     @property
     def now(self) -> datetime:
-        """When the last step has ended, in UTC. Before the first step, when the workflow has begun."""
+        """When the last step has ended, in UTC. Before the first step, when the workflow has begun.
+
+        ```python
+        midnight = flow.now.replace(hour=0, minute=0, second=0, microsecond=0) + timedelta(days=1)
+        await flow.sleep(midnight - flow.now)
+        ```
+        """
         ended_ms = self._journal.waits[self._passed - 1].ended_ms if self._passed else None
         return EPOCH + (self._journal.started_ms if ended_ms is None else ended_ms) * MILLISECOND
 
     def call(self, command: Callable[Concatenate[Transaction, P], T], /,
              *args: P.args, **kwargs: P.kwargs) -> Step[T]:
-        """Runs a command or a timer of the app, exactly once. Raises its `Refused`."""
+        """Runs a command or a timer of the app, exactly once. Raises its `Refused`.
+
+        ```python
+        await flow.call(book, 8, guest)
+        ```
+        """
         return Step(self, "call", command, args, kwargs)
 
     @overload
@@ -109,20 +126,46 @@ class Flow:
     def effect(self, effect: Callable[Concatenate[Effect, P], T], /,
                *args: P.args, **kwargs: P.kwargs) -> Step[T]: ...
     def effect(self, effect: Any, /, *args: Any, **kwargs: Any) -> Step[Any]:
-        """Runs an effect of the app, at least once. Raises `GivenUp`; the effect may still have happened."""
+        """Runs an effect of the app, at least once. Raises `GivenUp`; the effect may still have happened.
+
+        ```python
+        try:
+            receipt = await flow.effect(charge, seat)
+        except GivenUp:
+            await flow.call(release, seat)
+        ```
+        """
         return Step(self, "effect", effect, args, kwargs)
 
     def sleep(self, delay: timedelta) -> Step[None]:
-        """Waits by the cluster's time. A delay is rounded up to milliseconds, and a negative delay counts as 0."""
+        """Waits by the cluster's time. A delay is rounded up to milliseconds, and a negative delay counts as 0.
+
+        ```python
+        await flow.sleep(timedelta(days=3))
+        ```
+        """
         return Step(self, "sleep", None, (delay,), _NOTHING)
 
     def receive(self, kind: type[T], /, timeout: timedelta | None = None) -> Step[T]:
-        """Waits for the next message of `tx.send` that has this class. Raises `TimedOut`."""
+        """Waits for the next message of `tx.send` that has this class. Raises `TimedOut`.
+
+        ```python
+        try:
+            confirmed = await flow.receive(Confirmed, timeout=timedelta(minutes=15))
+        except TimedOut:
+            await flow.call(release, seat)
+        ```
+        """
         return Step(self, "receive", kind, () if timeout is None else (timeout,), _NOTHING)
 
     def child(self, workflow: Callable[Concatenate[Flow, P], Awaitable[T]], /,
               *args: P.args, **kwargs: P.kwargs) -> Step[T]:
-        """Starts another workflow, and waits for its result. Raises its `Refused`."""
+        """Starts another workflow, and waits for its result. Raises its `Refused`.
+
+        ```python
+        await flow.child(checkout, seat)
+        ```
+        """
         return Step(self, "child", workflow, args, kwargs)
 
     @overload
@@ -138,7 +181,12 @@ class Flow:
     @overload
     def all(self, *steps: Step[T]) -> Step[tuple[T, ...]]: ...
     def all(self, *steps: Step[Any]) -> Step[Any]:
-        """Runs the steps at the same time. When all have ended, it raises the refusal of the first step that has one."""
+        """Runs the steps at the same time. When all have ended, it raises the refusal of the first step that has one.
+
+        ```python
+        receipts = await flow.all(*(flow.effect(charge, seat) for seat in (7, 8, 9)))
+        ```
+        """
         return Step(self, "all", None, steps, _NOTHING)
 
     @overload
@@ -148,13 +196,26 @@ class Flow:
     @overload
     def first(self, *steps: Step[T]) -> Step[tuple[int, T]]: ...
     def first(self, *steps: Step[Any]) -> Step[Any]:
-        """Returns the position, from 0, and the result of the step that ends first. It cancels the other steps."""
+        """Returns the position, from 0, and the result of the step that ends first. It cancels the other steps.
+
+        ```python
+        position, _ = await flow.first(flow.receive(Confirmed), flow.sleep(timedelta(hours=1)))
+        if position == 1:
+            await flow.call(release, seat)
+        ```
+        """
         return Step(self, "first", None, steps, _NOTHING)
 
     def changed(self, name: str) -> bool:
         """False for a workflow that had passed this place before the code had this call.
 
         With the edition, each round of a loop asks anew. Later places in the code get the answer of the earliest place.
+
+        ```python
+        if flow.changed("grace period"):  # A step that the earlier version did not have.
+            await flow.sleep(timedelta(minutes=5))
+        await flow.call(release, seat)
+        ```
         """
         journal, is_at_end = self._journal, self._passed == len(self._journal.waits)
         is_new = self._changes.setdefault(name, name in journal.changes or is_at_end)
@@ -170,7 +231,14 @@ class Flow:
         return name in self._changed_at
 
     def again(self, /, *args: Any, **kwargs: Any) -> Step[NoReturn]:
-        """Begins this workflow again, with these arguments and an empty journal. Its id and its unread messages stay."""
+        """Begins this workflow again, with these arguments and an empty journal. Its id and its unread messages stay.
+
+        ```python
+        await flow.effect(charge, seat)
+        await flow.sleep(timedelta(days=30))
+        await flow.again(seat, guest)  # A subscription: its journal never grows beyond one month.
+        ```
+        """
         return Step(self, "again", None, args, kwargs)
 
 

@@ -40,12 +40,14 @@ def _declare(app: App) -> dict[str, Any]:
 class Sandbox(Caller):
     """Runs an app on empty tables. Time passes only when the test says so, and no effect runs.
 
-        with Sandbox(app) as shop:
-            order = shop.call(place, "tea", "ann")
-            shop.advance(timedelta(minutes=15))
-
     The test gets all exceptions of the program, also those of timers and workflows.
     With `data`, it begins with a copy of a file of `outrigger export`, and runs the newer migrations on that.
+
+    ```python
+    with Sandbox(app) as cinema:
+        cinema.call(book, 7, "ann")
+        cinema.advance(timedelta(minutes=15))
+    ```
     """
 
     caller: str | None = None  # Set it to call commands with this name.
@@ -69,21 +71,47 @@ class Sandbox(Caller):
 
     def call(self, command: Callable[Concatenate[Transaction, P], T], /,
              *args: P.args, **kwargs: P.kwargs) -> T:
+        """Runs a command, and returns its result. Raises what the command raises.
+
+        ```python
+        cinema.call(book, 8, "bob")
+        with pytest.raises(Refused, match="taken"):
+            cinema.call(book, 8, "eve")
+        ```
+        """
         return self._invoke(False, command, args, kwargs)  # type: ignore[no-any-return]
 
     def query(self, query: Callable[Concatenate[Reader, P], T], /,
               *args: P.args, **kwargs: P.kwargs) -> T:
+        """Runs a query, and returns its result.
+
+        ```python
+        assert cinema.query(guest_of, 7) == "ann"
+        ```
+        """
         return self._invoke(True, query, args, kwargs)  # type: ignore[no-any-return]
 
     def sql(self, statement: str, *values: object) -> list[tuple[Any, ...]]:
-        """Reads, as `outrigger sql` does."""
+        """Reads, as `outrigger sql` does.
+
+        ```python
+        assert cinema.sql("SELECT guest FROM seats WHERE seat = ?", 7) == [("ann",)]
+        ```
+        """
         def ask(request: dict[str, Any]) -> Any:
             return msgspec.json.decode(self._exchange(True, f"outrigger.sql {encode(request).decode()}", {}))
 
         return Reader(ask, 0, Values(self._app._times)).sql(statement, *values)
 
     def connect(self) -> SandboxConnection:
-        """Returns a DB-API connection that may write and create tables. Commit before the next call of the app."""
+        """Returns a DB-API connection that may write and create tables. Commit before the next call of the app.
+
+        ```python
+        connection = cinema.connect()
+        connection.execute("INSERT INTO seats (seat, guest) VALUES (8, 'bob')")
+        connection.commit()
+        ```
+        """
         def ask(request: dict[str, Any]) -> Any:
             self._order(execute=[request["sql"], request["values"]])
             return msgspec.json.decode(self._last["value"])
@@ -92,10 +120,24 @@ class Sandbox(Caller):
 
     @property
     def now(self) -> datetime:
+        """The time that the app sees, in UTC. Only `advance` moves it.
+
+        ```python
+        before = cinema.now
+        cinema.advance(timedelta(hours=1))
+        assert cinema.now - before == timedelta(hours=1)
+        ```
+        """
         return EPOCH + int(self._last["time_ms"]) * MILLISECOND
 
     def advance(self, time: timedelta) -> None:
-        """Lets time pass. Each timer fires at its own time."""
+        """Lets time pass. Each timer fires at its own time.
+
+        ```python
+        cinema.advance(timedelta(minutes=15))
+        assert cinema.query(guest_of, 7) is None
+        ```
+        """
         self._order(advance=time // MILLISECOND)
 
     @property
@@ -103,6 +145,11 @@ class Sandbox(Caller):
         """The effects that wait, the oldest first. `data` has their arguments.
 
         Each counts as running, so one whose workflow is cancelled has `is_cancelled`, and waits for `finish`.
+
+        ```python
+        cinema.call(confirm, 7)
+        assert [(it.name, it.data) for it in cinema.effects] == [("charge", {"seat": 7})]
+        ```
         """
         def effect(fields: dict[str, Any]) -> Effect:
             found = Effect({**fields, "data": _carrier.read_args(self._effect(fields["name"]), fields["args"].encode())}, 1)
@@ -113,7 +160,14 @@ class Sandbox(Caller):
         return [*map(effect, self._last["effects"])]
 
     def finish(self, effect: Effect, result: object = None, error: str | None = None) -> None:
-        """Ends an effect, as if it had returned `result`, or was given up with `error`."""
+        """Ends an effect, as if it had returned `result`, or was given up with `error`.
+
+        ```python
+        cinema.call(confirm, 7)
+        cinema.finish(cinema.effects[0], error="the card was declined")
+        assert cinema.query(guest_of, 7) is None
+        ```
+        """
         if not (found := next((it for it in self._last["effects"] if it["id"] == effect.id), None)):
             raise ValueError(f"{effect} does not wait")
         rules = self._app._rules(LEVEL_OF_EDITIONS, not found.get("without_edition"))
@@ -121,7 +175,13 @@ class Sandbox(Caller):
         self._order(finish={"effect": effect.id, "result": text, "error": error})
 
     def workflow(self, id: str) -> Workflow | None:
-        """Returns what `db.workflow` would return."""
+        """Returns what `db.workflow` would return.
+
+        ```python
+        found = cinema.workflow("checkout/7")
+        assert found and found.state == "running"
+        ```
+        """
         def ask(request: dict[str, Any]) -> Any:
             self._order(**request)
             return {"value": msgspec.json.decode(self._last["value"])}
@@ -132,10 +192,22 @@ class Sandbox(Caller):
         """Goes on with another version of the app, and runs its new migrations.
 
         If a waiting workflow does not fit the new version, it raises `RuntimeError`, and the old version stays.
+
+        ```python
+        cinema.upgrade(next_version.app)
+        assert cinema.query(next_version.guest_of, 7) == "ann"
+        ```
         """
         self._order(app, start=[_declare(app), 0])
 
     def close(self) -> None:
+        """Deletes the tables. The end of a `with` block does that, too.
+
+        ```python
+        cinema = Sandbox(app)
+        cinema.close()
+        ```
+        """
         if self._node.returncode is None:
             self._node.communicate()
         self._directory.cleanup()

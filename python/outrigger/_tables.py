@@ -144,7 +144,12 @@ class Reader:
 
     @property
     def now(self) -> datetime:
-        """The cluster's time, in UTC. SQL and timers use it, too, and `Sandbox` controls it."""
+        """The cluster's time, in UTC. SQL and timers use it, too, and `Sandbox` controls it.
+
+        ```python
+        is_evening = db.now.hour >= 18
+        ```
+        """
         self._note_time()
         return EPOCH + self._time_ms * MILLISECOND
 
@@ -152,11 +157,23 @@ class Reader:
         """Runs one statement, with a value for each `?`, or one dict or model for `:name`. Returns its rows.
 
         A list fills `IN (?)`. Elsewhere, a list, a dict or a model is JSON text.
+
+        ```python
+        rows = db.sql("SELECT seat, guest FROM seats WHERE seat IN (?)", [7, 8])
+        ```
         """
         return self._rows(statement, values)[1]
 
     def batch(self, *statements: tuple[str, Unpack[tuple[object, ...]]]) -> list[list[tuple[Any, ...]]]:
-        """Like `sql` for each tuple of a statement and its values, but in one trip to the node. Returns the rows of each."""
+        """Like `sql` for each tuple of a statement and its values, but in one trip to the node. Returns the rows of each.
+
+        ```python
+        paid, held = db.batch(
+            ("SELECT seat FROM seats WHERE paid",),
+            ("SELECT seat FROM seats WHERE NOT paid AND guest = ?", guest),
+        )
+        ```
+        """
         def request(it: Any) -> dict[str, Any]:
             if not (isinstance(it, tuple) and it and isinstance(it[0], str)):
                 raise TypeError('batch needs a tuple for each statement, such as ("SELECT ?", 7). For a list, write batch(*list)')
@@ -165,18 +182,39 @@ class Reader:
         return [[*map(from_sql, it["rows"])] for it in self._execute_all(map(request, statements))]
 
     def all(self, kind: type[T], statement: str, *values: object) -> list[T]:
-        """Returns the rows as dataclasses or models, or the only column as this type."""
+        """Returns the rows as dataclasses or models, or the only column as this type.
+
+        ```python
+        @dataclass
+        class Booking:
+            seat: int
+            guest: str
+
+        bookings = db.all(Booking, "SELECT seat, guest FROM seats ORDER BY seat")
+        ```
+        """
         columns, rows = self._rows(statement, values)
         return self._values.from_rows(kind, columns, rows)
 
     def first(self, kind: type[T], statement: str, *values: object) -> T | None:
-        """Returns the first row. None if there is none, or if it is only a NULL."""
+        """Returns the first row. None if there is none, or if it is only a NULL.
+
+        ```python
+        if db.first(str, "SELECT guest FROM seats WHERE seat = ?", seat) != guest:
+            raise Refused("this seat is not yours")
+        ```
+        """
         columns, rows = self._rows(statement, values)
         found: list[T] = self._values.from_rows(kind, columns, [it for it in rows[:1] if it != (None,)])
         return found[0] if found else None
 
     def one(self, kind: type[T], statement: str, *values: object) -> T:
-        """Returns the only row. Without one, it refuses with `NotFound`."""
+        """Returns the only row. Without one, it refuses with `NotFound`.
+
+        ```python
+        taken = db.one(int, "SELECT count(*) FROM seats")
+        ```
+        """
         columns, rows = self._rows(statement, values)
         if not rows:
             raise NotFound("not found")
@@ -185,7 +223,13 @@ class Reader:
         return self._values.from_rows(kind, columns, rows)[0]  # type: ignore[no-any-return]
 
     def workflow(self, id: str) -> Workflow | None:
-        """Returns None if no workflow has this id, or if the workflow has ended and was deleted."""
+        """Returns None if no workflow has this id, or if the workflow has ended and was deleted.
+
+        ```python
+        found = db.workflow(f"checkout/{seat}")
+        is_open = found is not None and found.state == "running"
+        ```
+        """
         found = self._answer({"workflow": _workflow_id(id)})["value"]
         return msgspec.convert(found and {**found, "result": _carrier.as_shown(found["result"])}, Workflow | None)
 
@@ -266,17 +310,32 @@ class Transaction(Reader):
 
     @functools.cached_property
     def random(self) -> random.Random:
-        """Random numbers that follow from the entry. Clients can predict them: not for secrets."""
+        """Random numbers that follow from the entry. Clients can predict them: not for secrets.
+
+        ```python
+        winner = tx.random.choice(tx.all(str, "SELECT guest FROM seats"))
+        ```
+        """
         return random.Random(self._seed)
 
     def execute(self, statement: str, *values: object) -> int:
-        """Like `sql`, but returns how many rows the statement has inserted, changed or deleted."""
+        """Like `sql`, but returns how many rows the statement has inserted, changed or deleted.
+
+        ```python
+        if not tx.execute("UPDATE seats SET paid = 1 WHERE seat = ?", seat):
+            raise Refused(f"seat {seat} is not booked")
+        ```
+        """
         return int(self._execute(statement, values)["changes"])
 
     def executemany(self, statement: str, rows: Iterable[Any]) -> int:
         """Runs the statement for each tuple of values, dict or model. Returns the count of all changed rows.
 
         The rows of a list travel to the node together.
+
+        ```python
+        tx.executemany("INSERT INTO seats (seat, guest) VALUES (?, ?)", [(8, "bob"), (9, "eve")])
+        ```
         """
         def values(row: Any) -> Any:
             if not is_record(row) and not isinstance(row, (tuple, list)):
@@ -292,7 +351,17 @@ class Transaction(Reader):
 
     @contextlib.contextmanager
     def savepoint(self) -> Iterator[None]:
-        """An exception undoes the statements, timers and effects of the block. The command can catch it, and go on."""
+        """An exception undoes the statements, timers and effects of the block. The command can catch it, and go on.
+
+        ```python
+        try:
+            with tx.savepoint():  # Both seats, or neither.
+                book(tx, 6, guest)
+                book(tx, 7, guest)
+        except Refused:
+            book(tx, 20, guest)
+        ```
+        """
         try:
             with self._session.savepoint() if self._session else self._savepoint():
                 yield
@@ -319,18 +388,34 @@ class Transaction(Reader):
 
     def after(self, delay: timedelta, timer: Callable[Concatenate[Transaction, P], object], /,
               *args: P.args, **kwargs: P.kwargs) -> str:
-        """Calls a timer or a command of the app after this time, once. Returns an id."""
+        """Calls a timer or a command of the app after this time, once. Returns an id.
+
+        ```python
+        timer = tx.after(timedelta(minutes=15), release, seat)
+        ```
+        """
         if not isinstance(delay, timedelta):
             raise TypeError(f"tx.after needs a timedelta, not {delay!r}. For a point in time, write TIME - tx.now")
         return self._plan("timer", timer, args, kwargs, after_ms=max(delay // MILLISECOND, 0))
 
     def cancel(self, timer: str | None) -> bool:
-        """Cancels a timer, also one that has failed. Returns whether there was one."""
+        """Cancels a timer, also one that has failed. Returns whether there was one.
+
+        ```python
+        timer = tx.after(timedelta(minutes=15), release, seat)
+        tx.cancel(timer)  # To cancel it in a later command, store the id in a row.
+        ```
+        """
         return timer is not None and bool(self._request({"cancel": timer})["value"])
 
     def effect(self, effect: Callable[Concatenate[Effect, P], object], /,
                *args: P.args, **kwargs: P.kwargs) -> str:
-        """Asks for an effect of the app. It runs after the commit, at least once. Returns its id."""
+        """Asks for an effect of the app. It runs after the commit, at least once. Returns its id.
+
+        ```python
+        tx.effect(charge, seat)
+        ```
+        """
         return self._plan("effect", effect, args, kwargs)
 
     # A signature cannot have `id` beside the parameters of the workflow. So with an id, only the run checks them.
@@ -341,16 +426,32 @@ class Transaction(Reader):
     def start(self, workflow: Callable[Concatenate[Flow, P], Awaitable[object]], /,
               *args: Any, id: str | None, **kwargs: Any) -> str: ...
     def start(self, workflow: Any, /, *args: Any, id: Any = None, **kwargs: Any) -> str:
-        """Starts a workflow of the app. Returns its id: yours, or a new one. Refuses with `WorkflowExists`."""
+        """Starts a workflow of the app. Returns its id: yours, or a new one. Refuses with `WorkflowExists`.
+
+        ```python
+        tx.start(checkout, 8, id="checkout/8")
+        ```
+        """
         return self._plan("start", workflow, args, kwargs, **{} if id is None else {"id": _workflow_id(id)})
 
     def send(self, id: str, message: object) -> None:
-        """Gives a dataclass or a model to the next `flow.receive` of its class. Refuses with `NoWorkflow`."""
+        """Gives a dataclass or a model to the next `flow.receive` of its class. Refuses with `NoWorkflow`.
+
+        ```python
+        tx.send(f"checkout/{seat}", Confirmed(by=guest))
+        ```
+        """
         self._request({"send": message_name(type(message)), "to": _workflow_id(id),
                        "args": write_message(message, self._values)})
 
     def cancel_workflow(self, id: str) -> bool:
-        """Raises `Cancelled` in a workflow, once. False if it has ended, does not exist, or was cancelled before."""
+        """Raises `Cancelled` in a workflow, once. False if it has ended, does not exist, or was cancelled before.
+
+        ```python
+        if not tx.cancel_workflow(f"checkout/{seat}"):
+            raise Refused("the checkout has ended")
+        ```
+        """
         return bool(self._request({"cancel_workflow": _workflow_id(id)})["value"])
 
     def _plan(self, kind: str, function: Callable[..., object], args: tuple[Any, ...],
