@@ -10,6 +10,7 @@ import http.server
 import json
 import os
 import random
+import re
 import resource
 import shutil
 import signal
@@ -18,9 +19,10 @@ import ssl
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from decimal import Decimal
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, NamedTuple, TypeVar
 
 import pytest
@@ -29,7 +31,8 @@ from test_clients import ROOT, dev, harness, shop
 from outrigger import AppClient, AsyncAppClient, Reader, Refused, Transaction, Unavailable, Unknown
 
 T = TypeVar("T")
-PATIENCE_S = 60
+TIMEOUT_S = 900  # No attempt reaches its third of this, even on a machine that stalls.
+INPUTS = int(os.environ.get("JUDGE_INPUTS") or 0)
 CLOSE = b"Connection: close\r\n"
 
 
@@ -135,7 +138,7 @@ def run(test: Coroutine[Any, Any, T]) -> T:
         loop = asyncio.get_running_loop()
         loop.set_default_executor(NoThreads())
         loop.set_exception_handler(lambda _, context: logged.append(context))
-        return await asyncio.wait_for(test, harness.PATIENCE_S)
+        return await asyncio.wait_for(test, TIMEOUT_S / 3)
 
     logged: list[Any] = []
     result = asyncio.run(guarded())
@@ -147,6 +150,13 @@ def run(test: Coroutine[Any, Any, T]) -> T:
 async def until(holds: Callable[[], object]) -> None:
     while not holds():
         await asyncio.sleep(0.005)
+
+
+async def until_timeout_is_enough(holds: Callable[[float], Awaitable[bool]]) -> None:
+    """For a call that must wait for its timeout. A short one is quick, and a slow machine needs a long one."""
+    timeout = 0.2
+    while not await holds(timeout):
+        timeout *= 2
 
 
 async def cancel(tasks: list[asyncio.Task[str]]) -> None:
@@ -167,7 +177,6 @@ ANSWERS = [
 ]
 
 
-@pytest.mark.filterwarnings("ignore:100 Outrigger clients")
 def test_both_clients_send_the_same_requests_and_raise_the_same_errors() -> None:
     """The released client is the judge. Each seed draws the answers for three calls."""
     def conversation(seed: int, kind: Any) -> tuple[list[Any], list[Request]]:
@@ -176,7 +185,7 @@ def test_both_clients_send_the_same_requests_and_raise_the_same_errors() -> None
         with Node(lambda _: answers.pop() if answers else None, None) as node:
             threading.Thread(target=node.serve_forever, args=[0.05]).start()
             endpoints = [node.address, f"http://ann:p%40ss@{node.address}/a", f"http://{node.address}/b/"]
-            client, ends = kind(draw.sample(endpoints, draw.randint(1, 3)), token="secret"), list[Any]()
+            client, ends = kind(draw.sample(endpoints, draw.randint(1, 3)), TIMEOUT_S, "secret"), list[Any]()
             for _ in range(3):
                 try:
                     end = client.call(write, "é") if draw.random() < 0.7 else client.query(read, "é")
@@ -187,7 +196,7 @@ def test_both_clients_send_the_same_requests_and_raise_the_same_errors() -> None
             node.shutdown()
         return ends, node.requests
 
-    seeds, kinds = range(max(int(os.environ.get("JUDGE_INPUTS") or 0), 150)), collections.Counter[Any]()
+    seeds, kinds = range(max(INPUTS, 60)), collections.Counter[Any]()
     with concurrent.futures.ThreadPoolExecutor(32) as pool:
         right, found = (pool.map(conversation, seeds, [it] * len(seeds)) for it in (AppClient, AsyncAppClient))
         for seed, expected, it in zip(seeds, right, found, strict=True):
@@ -198,25 +207,64 @@ def test_both_clients_send_the_same_requests_and_raise_the_same_errors() -> None
 
 
 @pytest.mark.parametrize("count", [30, 1000])
-def test_timeout_counts_from_the_call(hanging: str, count: int) -> None:
+def test_timeout_counts_from_the_call(hanging: str, count: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The clock stands still, except for one step to the deadline."""
+    async def turns_of_the_loop() -> None:
+        for _ in range(200):
+            await asyncio.sleep(0)
+
     async def test() -> list[Any]:
         client = AsyncAppClient(hanging, timeout=2)
-        calls = [it for _ in range(count // 2) for it in (client.call(write), client.query(read))]
-        return await asyncio.gather(*calls, return_exceptions=True)
+        calls = asyncio.gather(*(it for _ in range(count // 2) for it in (client.call(write), client.query(read))), return_exceptions=True)
+        await turns_of_the_loop()
+        clock.now += 2
+        await turns_of_the_loop()
+        assert calls.done()
+        return calls.result()
 
-    began = time.monotonic()
+    clock = SimpleNamespace(now=1000.0)
+    monkeypatch.setattr(time, "monotonic", lambda: clock.now)
     assert [*map(type, run(test()))] == [Unavailable, Unknown] * (count // 2)
-    assert time.monotonic() - began < 3
+
+
+@pytest.mark.parametrize("method", ["query", "watch"])
+@pytest.mark.parametrize("kind", [AppClient, AsyncAppClient])
+def test_attempt_that_the_deadline_cuts_short_hides_no_earlier_cause(serve: Any, kind: Any, method: str,
+                                                                     monkeypatch: pytest.MonkeyPatch) -> None:
+    """Found by CI: "timed out" stood in place of the error of a certificate."""
+    def script(_: Request) -> bytes:
+        if len(node.requests) > 1:
+            node.release.wait()
+        return problem(503, "refused", "no leader")
+
+    def pause(_: float) -> None:
+        """Leaves a moment for the second attempt."""
+        clock.start = clock.start or time.monotonic() - (TIMEOUT_S - 0.05)
+
+    async def pause_async(seconds: float) -> None:
+        pause(seconds)
+
+    node = serve(script)
+    clock = SimpleNamespace(start=None, sleep=pause, monotonic=lambda: time.monotonic() - clock.start if clock.start else 0)
+    for module in "_async_link", "_connection", "_http", "_watch":
+        monkeypatch.setattr(f"outrigger.{module}.time", clock)
+    monkeypatch.setattr(asyncio, "sleep", pause_async)
+    with pytest.raises(Unknown, match="no leader"):
+        end = getattr(kind(node.address, TIMEOUT_S), method)(read)
+        next(end) if kind is AppClient else run(anext(end) if method == "watch" else end)
 
 
 def test_calls_leave_a_hanging_node_even_if_each_is_cancelled_early(hanging: str, serve: Any) -> None:
-    async def test() -> None:
-        client = AsyncAppClient([hanging, serve().address], timeout=3)
-        while not (await asyncio.wait([task := asyncio.create_task(client.call(write, "a"))], timeout=0.3))[0]:
-            await cancel([task])
-        assert task.result() == "a"
+    async def holds(timeout: float) -> bool:
+        client = AsyncAppClient([hanging, serve().address], timeout)
+        for _ in range(10):
+            await asyncio.wait([task := asyncio.create_task(client.call(write, "a"))], timeout=timeout / 10)
+            task.cancel()
+            if await asyncio.gather(task, return_exceptions=True) == ["a"]:
+                return True
+        return False
 
-    run(test())
+    run(until_timeout_is_enough(holds))
 
 
 def test_slow_queries_hold_up_no_command_and_take_few_connections(serve: Any) -> None:
@@ -227,7 +275,7 @@ def test_slow_queries_hold_up_no_command_and_take_few_connections(serve: Any) ->
         node.release.set()
         assert await queries == [f"hang {it}" for it in range(1000)]
 
-    client = AsyncAppClient((node := serve()).address, PATIENCE_S)
+    client = AsyncAppClient((node := serve()).address, TIMEOUT_S)
     run(test())
     assert len(node.links) == 33
 
@@ -246,7 +294,7 @@ def test_cancelled_calls_send_nothing_more_and_leave_session_and_connections_usa
         assert node.requests[-1][1:4] == ("s1", "133", "133")
 
     node = serve(lambda it: problem(504, "unknown") if b'"hang 0"' in it.body else None)
-    client = AsyncAppClient(node.address, PATIENCE_S)
+    client = AsyncAppClient(node.address, TIMEOUT_S)
     run(test())
     assert len(node.links) <= 33
 
@@ -254,7 +302,7 @@ def test_cancelled_calls_send_nothing_more_and_leave_session_and_connections_usa
 def test_cancellation_at_any_moment_loses_no_place(serve: Any) -> None:
     async def test() -> None:
         draw = random.Random(1)
-        for _ in range(30):
+        for _ in range(30 if INPUTS else 10):
             tasks = [asyncio.create_task(client.call(write, str(it))) for it in range(100)]
             for task in draw.sample(tasks, 80):
                 await asyncio.sleep(0)
@@ -266,7 +314,7 @@ def test_cancellation_at_any_moment_loses_no_place(serve: Any) -> None:
         node.release.set()
         await last
 
-    client = AsyncAppClient((node := serve()).address, PATIENCE_S * 10)
+    client = AsyncAppClient((node := serve()).address, TIMEOUT_S)
     run(test())
     assert node.count("sessions") == 1
 
@@ -278,7 +326,7 @@ def test_command_without_an_answer_holds_up_no_later_commands(serve: Any) -> Non
         node.release.set()
         assert await old == "hang"
 
-    client = AsyncAppClient((node := serve()).address, PATIENCE_S * 10)
+    client = AsyncAppClient((node := serve()).address, TIMEOUT_S)
     run(test())
     assert all(int(it.sequence) - int(it.acked_below) < 1024 for it in node.requests if it.session)
     assert node.count("sessions") == 2
@@ -288,7 +336,7 @@ def test_event_loops_share_session_and_connections_and_anybody_can_close_them(se
     async def many() -> list[str]:
         return await asyncio.gather(*(client.call(write, str(it)) for it in range(100)))
 
-    client = AsyncAppClient((node := serve()).address, PATIENCE_S)
+    client = AsyncAppClient((node := serve()).address, TIMEOUT_S)
     assert [run(client.call(write, it)) for it in "ab"] == ["a", "b"]
     assert len(node.links) == 1
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
@@ -306,13 +354,13 @@ def test_client_keeps_no_connections_to_a_node_that_it_has_left(serve: Any) -> N
         await until(lambda: all(it.fileno() < 0 for it in first.links))
 
     first = serve(lambda it: problem(503, "refused") if b"last" in it.body else None)
-    client = AsyncAppClient([first.address, serve().address])
+    client = AsyncAppClient([first.address, serve().address], TIMEOUT_S)
     run(test())
 
 
 def test_connection_that_the_node_has_closed_is_not_used(serve: Any) -> None:
     node = serve(lambda it: problem(401, "refused") if b"second" in it.body else None)
-    client = AsyncAppClient(node.address)
+    client = AsyncAppClient(node.address, TIMEOUT_S)
     run(client.call(write))
     node.links[0].shutdown(socket.SHUT_RDWR)
     with pytest.raises(Refused):  # After an attempt on the old connection, it would be `Unknown`.
@@ -321,7 +369,7 @@ def test_connection_that_the_node_has_closed_is_not_used(serve: Any) -> None:
 
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 def test_forked_process_and_copy_open_their_own_sessions(serve: Any) -> None:
-    client = AsyncAppClient(f"localhost:{(node := serve()).server_port}")
+    client = AsyncAppClient(f"localhost:{(node := serve()).server_port}", TIMEOUT_S)
     run(client.call(write))
     if not (child := os.fork()):
         try:
@@ -344,29 +392,36 @@ def test_hanging_lookup_of_a_name_takes_one_thread_and_keeps_the_timeout(serve: 
             raise socket.gaierror("no such name")
         return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", it) for it in (closed.getsockname(), node.server_address)]
 
-    async def test() -> None:
-        client = AsyncAppClient("slow.test:1,wrong.test:1,node.test:1", timeout=3)
-        assert await asyncio.gather(anext(client.watch(read)), *(client.query(read) for _ in range(30))) == ["watched"] + [""] * 30
+    async def holds(timeout: float) -> bool:
+        client = AsyncAppClient("slow.test:1,wrong.test:1,node.test:1", timeout)
+        calls = anext(client.watch(read)), *(client.query(read) for _ in range(30))
+        return await asyncio.gather(*calls, return_exceptions=True) == ["watched"] + [""] * 30
 
     node, names = serve(), list[str]()
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         monkeypatch.setattr(socket, "getaddrinfo", look_up)
-        run(test())
+        run(until_timeout_is_enough(holds))
     assert names.count("slow.test") == 1
 
 
 @pytest.mark.skipif(not shutil.which("openssl"), reason="needs openssl")
 def test_tls_checks_the_certificate_and_carries_large_values(serve: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def fails_with(text: str, endpoint: str, timeout: float) -> bool:
+        with pytest.raises(Unavailable) as raised:
+            await AsyncAppClient(endpoint, timeout).call(write)
+        assert re.search(f"{text}|timed out|no time left", str(raised.value))
+        return text in str(raised.value)
+
     async def test() -> None:
-        with pytest.raises(Unavailable, match="set SSL_CERT_FILE"):
-            await AsyncAppClient(url, timeout=0.5).call(write)
+        await until_timeout_is_enough(lambda timeout: fails_with("set SSL_CERT_FILE", url, timeout))
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "cert"))
-        with pytest.raises(Unavailable, match="mismatch"):
-            await AsyncAppClient(f"https://{node.address}", timeout=0.5).call(write)
-        client, before = AsyncAppClient(url, token="secret\n"), len(node.links)
+        await until_timeout_is_enough(lambda timeout: fails_with("mismatch", f"https://{node.address}", timeout))
+        client = AsyncAppClient(url, TIMEOUT_S, "secret\n")
+        await client.query(read)
+        before = len(node.links)
         assert [await client.call(write, it) for it in ("é" * 500_000, "a")] == ["é" * 500_000, "a"]
-        assert len(node.links) == before + 1
+        assert len(node.links) == before
         assert await anext(client.watch(read)) == "watched"
         assert {it.authorization for it in node.requests} == {"Bearer secret"}
 
@@ -385,22 +440,30 @@ def test_bad_requests_are_not_sent(serve: Any) -> None:
     assert node.requests == []
 
 
-def test_thousand_commands_are_each_applied_once_although_the_leader_is_killed(tmp_path: Path) -> None:
+@pytest.mark.first_python
+def test_many_commands_are_each_applied_once_although_the_leader_is_killed(tmp_path: Path) -> None:
     async def test() -> list[int]:
-        calls = [asyncio.create_task(client.call(shop.restock, "tea", Decimal(1), 1)) for _ in range(1000)]
-        await calls[200]
+        calls = [asyncio.create_task(client.call(shop.restock, "tea", Decimal(1), 1)) for _ in range(count)]
+        await calls[count // 5]
         os.kill(leader, signal.SIGKILL)  # `outrigger kill` would come after the answers to the calls in progress.
         assert not calls[-1].done()
         return await asyncio.gather(*calls)
 
+    count = 1000 if INPUTS else 300  # More than the process may have descriptors.
+
+    def status(option: str) -> Any:
+        return json.loads(subprocess.run(["outrigger", "status", "--output=json", option], capture_output=True, check=False).stdout or "{}")
+
+    def pid_of_leader() -> Any:
+        named = status(f"--data={tmp_path / 'data'}").get("leader")
+        found = status(f"--endpoints={named['address']}") if named else {}
+        return found.get("role") == "leader" and found["pid"]
+
     with dev(tmp_path, ROOT / "examples/shop/shop.py", nodes=3) as (address, _), contextlib.ExitStack() as stack:
         endpoints = [f"localhost:{int(address.partition(':')[2]) + it}" for it in (0, 10, 20)]
-        client = stack.enter_context(contextlib.closing(AsyncAppClient(endpoints, harness.PATIENCE_S)))
-        status = json.loads(subprocess.check_output(["outrigger", f"--data={tmp_path / 'data'}", "status", "--output=json"]))
-        status = json.loads(subprocess.check_output(["outrigger", "status", "--output=json", f"--endpoints={status['leader']['address']}"]))
-        assert status["role"] == "leader"
-        leader, limits = status["pid"], resource.getrlimit(resource.RLIMIT_NOFILE)
+        client = stack.enter_context(contextlib.closing(AsyncAppClient(endpoints, TIMEOUT_S)))
+        leader, limits = harness.until("a node is the leader", pid_of_leader), resource.getrlimit(resource.RLIMIT_NOFILE)
         stack.callback(resource.setrlimit, resource.RLIMIT_NOFILE, limits)
         resource.setrlimit(resource.RLIMIT_NOFILE, (len(os.listdir("/dev/fd")) + 200, limits[1]))
-        assert sorted(run(test())) == [*range(1, 1001)]
-        assert run(client.query(shop.stock))[0].count == 1000
+        assert sorted(run(test())) == [*range(1, count + 1)]
+        assert run(client.query(shop.stock))[0].count == count

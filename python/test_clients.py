@@ -22,6 +22,8 @@ sys.path += [str(ROOT / "examples/shop"), str(ROOT / "scripts")]
 shop, harness = map(importlib.import_module, ["shop", "harness.run"])
 SEATS = re.sub(r', (times="sqlite"|edition=2027)', ", OPTION", (ROOT / "examples/seats.py").read_text())
 ADVICE = "Write App(…, edition=2027), and convert stored times"
+# For a cluster that must keep its leader, even on a machine that stalls.
+STEADY = "--raft-flags=--election-timeout-min-ms=30000 --heartbeat-ms=100"
 
 
 @contextlib.contextmanager
@@ -43,7 +45,7 @@ def endpoint(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 
 def test_client_keeps_types_refusals_and_keys(endpoint: str) -> None:
-    with contextlib.closing(AppClient(endpoint)) as client:
+    with contextlib.closing(AppClient(endpoint, harness.PATIENCE_S)) as client:
         assert client.call(shop.restock, "tea", Decimal("4.10"), 1) == 1
         order = client.with_key("a").call(shop.place, "tea", "ann")
         assert (type(order), str(order.price), order.placed.tzname()) == (shop.Order, "4.10", "UTC")
@@ -56,7 +58,7 @@ def test_client_keeps_types_refusals_and_keys(endpoint: str) -> None:
 
 
 def test_answers_of_a_node_need_no_slow_parser(endpoint: str) -> None:
-    with contextlib.closing(AppClient(endpoint)) as client:
+    with contextlib.closing(AppClient(endpoint, harness.PATIENCE_S)) as client:
         client.call(shop.restock, "mint", Decimal(1), 1)  # Opens the session.
         with mock.patch("http.client.HTTPResponse.begin", side_effect=AssertionError):
             assert client.call(shop.restock, "mint", Decimal(1), 1) == 2
@@ -74,6 +76,7 @@ def test_check_warns_once_of_an_app_that_chooses_no_text_for_times(
     assert (output.count("warning: "), output.count(ADVICE)) == (warnings, warnings)
 
 
+@pytest.mark.first_python
 def test_dev_warns_once_for_all_nodes(tmp_path: Path) -> None:
     (tmp_path / "seats.py").write_text(SEATS.replace(", OPTION", ""))
     with dev(tmp_path, tmp_path / "seats.py", nodes=2) as (_, output):
@@ -88,7 +91,7 @@ def test_tasks_share_a_client(endpoint: str) -> None:
         assert sorted(type(it).__name__ for it in ends) == ["Order"] * 3 + ["SoldOut"] * 2
         assert len(await client.query(shop.orders, "cy")) == 3
 
-    with contextlib.closing(AsyncAppClient(endpoint)) as client:
+    with contextlib.closing(AsyncAppClient(endpoint, harness.PATIENCE_S)) as client:
         asyncio.run(buy(client))
 
 
@@ -105,7 +108,7 @@ def test_route_of_the_shop_can_be_repeated(endpoint: str, monkeypatch: pytest.Mo
 
 
 def test_sandbox_begins_with_an_export_and_runs_the_newer_migrations(endpoint: str, tmp_path_factory: pytest.TempPathFactory) -> None:
-    client = AppClient(endpoint)
+    client = AppClient(endpoint, harness.PATIENCE_S)
     client.call(shop.restock, "exported tea", Decimal("4.10"), 2)
     order = client.call(shop.place, "exported tea", "zoe")
     base = tmp_path_factory.getbasetemp()

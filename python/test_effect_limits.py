@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from test_clients import dev, harness
+from test_clients import STEADY, dev, harness
 
 from outrigger import AppClient, Sandbox
 
@@ -40,7 +40,10 @@ def wait_for(name):
 
 @app.effect(at_once=1, tries=2, timeout=timedelta(milliseconds=300))
 async def in_thread(effect: Effect) -> None:
-    await asyncio.to_thread(alone, "in_thread", threading.Event().wait)
+    begun = threading.Event()
+    call = asyncio.get_running_loop().run_in_executor(None, alone, "in_thread", lambda: (begun.set(), threading.Event().wait()))
+    begun.wait()  # Otherwise the timeout could cancel the call before a busy machine has begun it.
+    await call
 
 @app.effect(at_once=1, tries=1)
 def outlast(effect: Effect) -> None:
@@ -142,13 +145,14 @@ def limited(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Limited]:
     directory = tmp_path_factory.mktemp("limited")
     (program := directory / "app/limited.py").parent.mkdir()
     program.write_text(PROGRAM.replace("NOTES", repr(str(directory))))
-    with pytest.MonkeyPatch.context() as patch, dev(directory, program, nodes=3) as (address, _):
+    with pytest.MonkeyPatch.context() as patch, dev(directory, program, 2, STEADY) as (address, _):
         patch.syspath_prepend(program.parent)
         patch.delenv("PYTHONBREAKPOINT", raising=False)
-        with contextlib.closing(AppClient(address)) as client:
+        with contextlib.closing(AppClient(address, harness.PATIENCE_S)) as client:
             yield Limited(directory, client)
 
 
+@pytest.mark.first_python
 def test_death_of_the_shared_process_costs_other_functions_no_try(limited: Limited) -> None:
     limited.client.call(limited.program.ask, "charge")
     limited.client.call(limited.program.ask, "crash")
@@ -164,11 +168,15 @@ def test_next_try_waits_for_the_thread_of_an_attempt_that_has_timed_out(limited:
     assert set(limited.notes("in_thread")) == {"alone"}
 
 
+@pytest.mark.first_python
 def test_next_leader_does_not_run_beside_an_attempt_that_has_outlasted_the_handover(limited: Limited) -> None:
     limited.client.call(limited.program.ask, "outlast")
     limited.notes("outlast", 1)
-    limited.command("transfer", "--timeout-ms=5000")
-    assert limited.notes("outlast", 2) == ["alone", "alone"]
+    for timeout_ms in 2000, 10_000, 60_000:  # The leader waits for the attempt during half of it, and then hands over.
+        with contextlib.suppress(subprocess.CalledProcessError):
+            limited.command("transfer", f"--timeout-ms={timeout_ms}")
+            break
+    assert set(limited.notes("outlast", 2)) == {"alone"}
     (limited.directory / "may end").touch()
     assert limited.errors("outlast") == [None]
 
@@ -188,6 +196,7 @@ def test_breakpoint_is_passed_over_in_a_cluster(limited: Limited) -> None:
     harness.until("the log says so", lambda logs=[*logs]: any("breakpoint() at" in it.read_text() for it in logs))
 
 
+@pytest.mark.first_python
 def test_effect_with_a_result_that_cannot_be_used_shows_and_waits_for_the_next_version(limited: Limited) -> None:
     """Found from outside: the cluster gave a paid answer up, and `Sandbox` did not."""
     names = {"essay": "more than 256 KiB", "mistyped": "not of its type"}

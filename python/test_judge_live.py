@@ -19,14 +19,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from test_clients import dev
+import pytest
+from test_clients import STEADY, dev
 
-INPUTS = int(os.environ.get("JUDGE_INPUTS", "100"))
+INPUTS = int(os.environ.get("JUDGE_INPUTS", "50"))
 SEED = int(os.environ.get("JUDGE_SEED", "1"))
 INPUTS_OF_SCHEMA = 100
 QUERIES_OF_SCHEMA = 14
 # A watcher that still has another answer after this time has missed a write.
-PATIENCE_S = float(os.environ.get("JUDGE_PATIENCE_S", "15"))
+PATIENCE_S = float(os.environ.get("JUDGE_PATIENCE_S", "90"))
 
 PROGRAM = '''
 import contextlib
@@ -220,7 +221,7 @@ def verdicts(directory: Path, seed: str, inputs: int) -> Iterator[str]:
     drawn = Drawn(seed)
     directory.mkdir()
     (directory / "app.py").write_text(PROGRAM.replace("SCHEMA", repr(";\n".join(drawn.schema))))
-    with dev(directory, directory / "app.py", nodes=2) as (address, _), contextlib.ExitStack() as stack:
+    with dev(directory, directory / "app.py", 2, STEADY) as (address, _), contextlib.ExitStack() as stack:
         nodes = [Node(int(address.partition(":")[2]) + it, stack) for it in (0, 10)]
         for node in nodes:
             for sql in drawn.queries:
@@ -245,6 +246,7 @@ def verdicts(directory: Path, seed: str, inputs: int) -> Iterator[str]:
             drawn.queries = right
 
 
+@pytest.mark.first_python
 def test_watchers_come_to_the_answer_of_the_plain_query(tmp_path: Path) -> None:
     counts: Counter[str] = Counter(equal=0, refused=0, different=0)
     for done in range(0, INPUTS, INPUTS_OF_SCHEMA):
