@@ -20,7 +20,7 @@ from outrigger import App, AppClient, Effect, Flow, Reader, Refused, Transaction
 STRETCH = 100_000  # A millisecond of the test takes 100 s.
 PATIENCE_S = 300  # A journal at its limit takes a minute on a busy machine.
 MAIN = """import sys
-sys.path.insert(0, {folder!r})
+sys.path.append({folder!r})
 import judge_node
 judge_node.serve({module!r}, {name!r}, {words!r})
 """

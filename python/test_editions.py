@@ -62,6 +62,7 @@ def test_edition_is_refused_over_old_times_until_they_are_converted(at: datetime
         assert bills.sql("SELECT count(*), count(DISTINCT at) FROM bills") == [(3, 1)]
 
 
+@pytest.mark.first_python
 def test_upgrade_of_a_cluster_names_the_columns_with_old_times(tmp_path: Path) -> None:
     def upgrade(migrations: dict[str, str], option: str = "edition=2027") -> "subprocess.CompletedProcess[str]":
         program.write_text(f"from outrigger import App\nApp('bills', {migrations!r}, {option}).run()")

@@ -36,6 +36,7 @@ def test_project_passes_its_tests_in_any_directory(name: str, tmp_path: Path) ->
     assert "Ran 2 tests" in shell(f"{enter}\n{test}", tmp_path)
 
 
+@pytest.mark.first_python
 def test_project_runs_and_answers_the_printed_calls(tmp_path: Path) -> None:
     enter, _test, dev, add, notes = init("shop", tmp_path)
     with contextlib.ExitStack() as stack:

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import judge_limits
+import pytest
 import test_cases
 from judge_limits import LIMITS, MIB, OTHER_SIZES, Limit, Probe
 from judge_node import Node, WorkFailed
@@ -96,6 +97,7 @@ def judge_case(verdicts: Verdicts, node: Node, name: str) -> None:
             verdicts.compare(f"step {number} of '{name}'", *(end_of(functools.partial(take, it, step)) for it in (node, box)))
 
 
+@pytest.mark.first_python
 def test_shared_cases_end_as_on_a_node(tmp_path: Path) -> None:
     verdicts, plain = Verdicts(), [name for name, steps in CASES.items() if leaves_only_notes(steps)]
     with Node.start(tmp_path / "plain", test_cases) as node:
@@ -123,6 +125,7 @@ def most_in_sandbox(limit: Limit, id: str) -> int:
     return limit.most - limit.slack + fit
 
 
+@pytest.mark.first_python
 def test_limits_hold_as_on_a_node(tmp_path: Path) -> None:
     def judge(name: str, probe: Probe, n: int) -> Any:
         id = f"id {verdicts.counts.total():04}"

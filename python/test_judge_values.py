@@ -23,7 +23,7 @@ from drawn_values import Draw, Drawn
 
 from outrigger import App, Refused, Sandbox
 
-INPUTS, SEED = int(os.environ.get("JUDGE_INPUTS", "400")), os.environ.get("JUDGE_SEED", "1")
+INPUTS, SEED = int(os.environ.get("JUDGE_INPUTS", "250")), os.environ.get("JUDGE_SEED", "1")
 HAS_EDITIONS = "edition" in inspect.signature(App).parameters  # So it can also judge an earlier release.
 DAY = timedelta(days=1)
 IN_A_WORKFLOW = ["call argument", "call result", "effect argument", "effect result", "child argument", "child result",

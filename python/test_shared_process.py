@@ -10,6 +10,8 @@ from test_clients import dev, harness
 
 from outrigger import AppClient
 
+pytestmark = pytest.mark.first_python  # test_effects.py has the side of the program.
+
 PROGRAM = '''
 import os, threading, time
 from datetime import timedelta

@@ -33,15 +33,14 @@ class Service(NamedTuple):
         return {it[1] for it in rows if it[2].endswith(f":{self.node_port:04X}") and it[3] == "01"}
 
 
-@pytest.fixture
-def service(tmp_path: Path) -> Iterator[Service]:
+@pytest.fixture(scope="module")
+def service(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
     pytest.importorskip("fastapi.sse")
     pytest.importorskip("gunicorn.asgi")
-    with (dev(tmp_path, ROOT / "examples/shop/shop.py") as (address, _),
+    with (dev(tmp_path_factory.mktemp("page"), ROOT / "examples/shop/shop.py") as (address, _),
           contextlib.closing(AppClient(address)) as client, socket.create_server(("127.0.0.1", 0)) as listener):
         words = [sys.executable, "-m", "gunicorn", "--worker-class=asgi", "--graceful-timeout=1", "--no-control-socket",
                  f"--bind=fd://{listener.fileno()}", f"--pythonpath={ROOT / 'examples/shop'}", "web:api"]
-        client.call(shop.restock, NAME, Decimal("4.10"), 1)
         with subprocess.Popen(words, env={**os.environ, "SHOP_NODES": address}, pass_fds=[listener.fileno()]) as server:
             try:
                 yield Service(f"http://127.0.0.1:{listener.getsockname()[1]}/", client, int(address.partition(":")[2]))
@@ -49,7 +48,9 @@ def service(tmp_path: Path) -> Iterator[Service]:
                 server.terminate()
 
 
+@pytest.mark.first_python
 def test_visitor_gets_each_change_and_ends_the_watch_by_leaving(service: Service) -> None:
+    service.client.call(shop.restock, NAME, Decimal("4.10"), 1)
     others = service.connections()
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     with opener.open(f"{service.url}stock", timeout=60) as stream:
@@ -61,10 +62,12 @@ def test_visitor_gets_each_change_and_ends_the_watch_by_leaving(service: Service
     harness.until("the watch has ended", lambda: watch not in service.connections())
 
 
+@pytest.mark.first_python
 def test_page_shows_names_as_text_and_changes_by_itself(service: Service) -> None:
     playwright = pytest.importorskip("playwright.sync_api")
     if not (chromium := shutil.which("chromium")):
         pytest.skip("chromium is not installed")
+    service.client.call(shop.restock, NAME, Decimal("4.10"), 1)
     with playwright.sync_playwright() as it, contextlib.closing(it.chromium.launch(executable_path=chromium)) as browser:
         page = browser.new_page()
         page.goto(service.url)

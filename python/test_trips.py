@@ -52,12 +52,14 @@ def test_statement_runs_at_once_also_if_nobody_reads_its_answer(sandbox: Sandbox
     assert (reached, sent) == ([1], [1, 1, 0])
 
 
+@pytest.mark.first_python
 def test_long_statements_and_long_answers_take_several_trips(sandbox: Sandbox) -> None:
     def body(tx: Transaction) -> None:
-        tx.executemany(INSERT, [(f"{number}" * 1_000_000,) for number in range(20)])
         tx.executemany(INSERT, [(number,) for number in range(10_000)])
         for number in range(10_000, 10_020):
             tx.batch(("SELECT zeroblob(1000000)",), (INSERT, number))
+        # Last, because SQLite would read these keys for each later row.
+        tx.executemany(INSERT, [(f"{number}" * 1_000_000,) for number in range(20)])
 
     call(sandbox, body)
     assert sandbox.sql(COUNT) == [(10_040,)]

@@ -244,6 +244,7 @@ def test_break_or_cancellation_closes_the_connection_of_an_async_watch(serve: An
     asyncio.run(leave())
 
 
+@pytest.mark.first_python
 def test_watches_follow_the_shop_through_a_failover_until_their_token_is_revoked(tmp_path: Path) -> None:
     def outrigger(*words: str) -> str:
         return subprocess.check_output(["outrigger", *words, f"--data={tmp_path / 'data'}"], text=True).strip()

@@ -1,0 +1,93 @@
+#!/usr/bin/env bash
+# Checks the package for Python, with the tools that requirements.txt pins.
+#
+#   python.sh setup [--all]   makes or reuses the virtual environment target/python; --all adds gunicorn and Playwright
+#   python.sh lint            lints, the format of new files, and types
+#   python.sh test [PYTHON…]  the tests, in that environment or once with each interpreter. Tests that are marked
+#                             `first_python` judge the node or need a browser, so only the first interpreter runs them.
+#                             Name the newest first: only its skipped tests are listed in SKIPPED_TESTS.
+#
+#   BIN               directory of `outrigger`                 [target/debug]
+#   CARGO_TARGET_DIR  directory for the virtual environments   [target]
+#   PYTEST_ADDOPTS    more options, such as --durations=20
+set -euo pipefail
+cd "$(dirname "$(realpath "$0")")/../.."
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+tools=$target/python
+unset PYTHONDONTWRITEBYTECODE # Some interpreters come without bytecode, and would compile their library at each start.
+
+fail() {
+  echo "python.sh: $*" >&2
+  exit 1
+}
+
+# Makes a virtual environment, unless it exists for this interpreter and these pins. Then installs what is missing.
+environment() { # DIRECTORY PYTHON [GROUP…]
+  local directory=$1 python=$2 origin groups pins
+  origin=$("$python" -c 'import sys; assert sys.version_info >= (3, 10); print(sys.base_prefix, sys.version)' 2>/dev/null) ||
+    fail "$python is not Python 3.10 or later: install that"
+  origin+=$'\n'$(<scripts/checks/requirements.txt)
+  if [[ ! -x $directory/bin/python3 || $(cat "$directory/origin" 2>/dev/null) != "$origin" ]]; then
+    # The interpreter can be that of the old environment, which is about to go.
+    python=$("$python" -c 'import os, sys; print(os.path.realpath(sys.executable))')
+    "$python" -m venv --clear "$directory" ||
+      fail "$python cannot make a virtual environment: install its modules venv and ensurepip (Debian: python3-venv)"
+    echo "$origin" >"$directory/origin"
+    touch "$directory/installed"
+  fi
+  groups=$(IFS='|' && echo "${*:3}")
+  mapfile -t pins < <(sed -En "s/^([^# ]+)( +# ($groups))?$/\1/p" scripts/checks/requirements.txt | grep -vxFf "$directory/installed")
+  ((${#pins[@]} > 0)) || return 0
+  "$directory/bin/python3" -m pip install --quiet --disable-pip-version-check "${pins[@]}" >&2 ||
+    fail "pip cannot install scripts/checks/requirements.txt: it needs PyPI, a mirror in PIP_INDEX_URL, or their wheels in PIP_FIND_LINKS"
+  printf '%s\n' "${pins[@]}" >>"$directory/installed"
+}
+
+lint() {
+  # For Python 3.10, mypy would refuse `Annotated[(kind, *more)]`, which that Python accepts.
+  local mypy=("$tools/bin/mypy" --python-version 3.11 --cache-dir "$tools/mypy-cache")
+  environment "$tools" python3 lint
+  "$tools/bin/ruff" check --no-cache
+  "$tools/bin/ruff" format --no-cache --check
+  "${mypy[@]}" --strict scripts/etcd_copy.py scripts/{bench,checks,scenarios}/*.py
+  # The modules of the one-file library have few annotations, and stubs for their users. Those few are checked here.
+  "${mypy[@]}" --disable-error-code var-annotated --disable-error-code has-type examples/python/outrigger.py
+  MYPYPATH=python "${mypy[@]}" --strict --exclude '_own_state/.*\.py$' python/outrigger python/{conftest,test_docstrings,test_layout}.py \
+    outrigger/src/init/python examples/{shop,invoices,seats.py,backfill.py}
+}
+
+run_tests() { # DIRECTORY [OPTION…]
+  "$1/bin/python3" --version
+  # Programs get the package as pip installs it. From the sources, each of their starts would compile it.
+  local packages=$1/copy/site-packages
+  rm -rf "$packages" && mkdir -p "$packages" && cp -r python/outrigger "$packages"
+  "$1/bin/python3" -m compileall -qf "$packages"
+  PATH=$bin:$1/bin:$PATH PYTHONPATH=$packages "$1/bin/python3" -m pytest -q -rfEs -p no:cacheprovider "${@:2}" \
+    python examples/{shop,invoices} | tee "$1/report"
+  sed -En 's/^SKIPPED \[[0-9]+\] //p' "$1/report" >>"${SKIPPED_TESTS:-/dev/null}"
+}
+
+tests() { # [PYTHON…]
+  local bin python directory groups=(web) options=()
+  bin=$(realpath -m "${BIN:-$target/debug}")
+  [[ -x $bin/outrigger ]] || fail "$bin has no outrigger: build it, or set BIN"
+  if (($# == 0)); then
+    environment "$tools" python3 lint
+    run_tests "$tools"
+  fi
+  for python in "$@"; do
+    directory=$tools-$("$python" -c 'import platform; print(platform.python_version())') || fail "$python is no Python"
+    environment "$directory" "$python" "${groups[@]}"
+    run_tests "$directory" "${options[@]}"
+    groups=() options=(-m 'not first_python') SKIPPED_TESTS=
+  done
+}
+
+case $* in
+  setup) environment "$tools" python3 lint ;;
+  'setup --all') environment "$tools" python3 lint web ;;
+  lint) lint ;;
+  test | 'test '*) tests "${@:2}" ;;
+  *) fail "usage: python.sh setup [--all] | lint | test [PYTHON…]" ;;
+esac
