@@ -14,8 +14,9 @@ program, version, directory = sys.argv[1:]
 tag = f"py3-none-linux_{platform.machine()}"
 info = f"outrigger-{version}.dist-info"
 package = pathlib.Path(__file__).resolve().parents[1] / "python/outrigger"
+sources = [it for it in sorted(package.rglob("*")) if it.is_file() and it.suffix != ".pyc"]
 files = {
-    **{f"outrigger/{it.name}": it.read_bytes() for it in sorted(package.iterdir()) if it.is_file()},
+    **{str(it.relative_to(package.parent)): it.read_bytes() for it in sources},
     f"outrigger-{version}.data/scripts/outrigger": pathlib.Path(program).read_bytes(),
     f"{info}/METADATA": f"""Metadata-Version: 2.1
 Name: outrigger

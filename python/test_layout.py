@@ -85,3 +85,12 @@ def test_class_shows_its_public_name_and_keeps_its_annotations(name: str) -> Non
 
 def test_package_does_not_take_itself_for_the_package_of_a_program() -> None:
     assert "package" not in _Files(outrigger.Machine()).for_hello()
+
+
+def test_wheel_of_the_packages_has_every_module(tmp_path: Path) -> None:
+    script = Path(__file__).parents[1] / "packaging/wheel.py"
+    subprocess.run([sys.executable, script, script, "1.0", tmp_path], check=True)
+    code = "import sys; sys.path[0] = sys.argv[1]; import outrigger; print(outrigger.__file__)"
+    [wheel] = tmp_path.glob("*.whl")
+    found = subprocess.check_output([sys.executable, "-c", code, wheel], text=True)
+    assert found.startswith(str(wheel))
