@@ -14,7 +14,7 @@ const LAYERS: [(&str, &str); 8] = [
     (
         "raft",
         "consensus sorted_queue wal command session shown snapshots membership backoff chores fatal intake activity decisions \
-         counters reports control checks pipeline peer archive api offline settings process internal lib main",
+         counters reports control checks pipeline peer archive api offline settings process internal lib main released",
     ),
     (
         "member",
@@ -45,6 +45,9 @@ const LAYERS: [(&str, &str); 8] = [
 /// The rooms of `raft/src/api`, from the ground to the top.
 const ROOMS_OF_API: &str = "client_access connection_limits inbound identity limits handles calls live store \
                             operator rpc http etcd";
+
+/// The rooms of `state-machine/src/tables`, from the ground to the top.
+const ROOMS_OF_TABLES: &str = "sql import schema work reads storage entries tools";
 
 /// For each module, those that it names. A module is its path without `.rs`.
 type Imports = BTreeMap<PathBuf, BTreeSet<PathBuf>>;
@@ -94,12 +97,14 @@ fn module_of(path: &str, from: &Path, root: &Path) -> Option<PathBuf> {
 fn read(directory: &Path, root: &Path, imports: &mut Imports) {
     for file in fs::read_dir(directory).expect("it can be read").flatten().map(|it| it.path()) {
         let name = file.to_string_lossy();
-        if file.is_dir() {
+        if file.is_dir() && !name.ends_with("/tests") {
             read(&file, root, imports);
         } else if let Some(module) = name.strip_suffix(".rs").filter(|it| !it.ends_with("tests")) {
             let module = Path::new(module.trim_end_matches("/mod"));
             let text = fs::read_to_string(&file).expect("it is text");
             let lines = text.lines().take_while(|line| !line.ends_with("mod tests {"));
+            // That keeps a released path, and lets no code depend on it.
+            let lines = lines.filter(|line| !line.starts_with("pub use crate::released::"));
             let code: Vec<_> = lines.filter_map(|line| line.split("//").next()).collect();
             let paths = paths_in(&code.join("\n"));
             let named = paths.iter().filter_map(|it| module_of(it, module, root));
@@ -180,6 +185,20 @@ fn no_room_of_the_api_imports_from_a_higher_one() {
     assert_eq!(upward_within(&root, &api, ROOMS_OF_API), [""; 0]);
     let upside_down = ROOMS_OF_API.rsplit(' ').collect::<Vec<_>>().join(" ");
     assert!(upward_within(&root, &api, &upside_down).contains(&"store imports calls".to_owned()));
+}
+
+#[test]
+fn no_room_of_the_tables_imports_from_a_higher_one() {
+    let root = sources_of("state-machine");
+    let tables = root.join("tables");
+    assert_eq!(upward_within(&root, &tables, ROOMS_OF_TABLES), [""; 0]);
+    let upside_down = ROOMS_OF_TABLES.rsplit(' ').collect::<Vec<_>>().join(" ");
+    assert!(upward_within(&root, &tables, &upside_down).contains(&"import imports sql".to_owned()));
+    // The folder passes on items of each room, so that would be a way around their order.
+    let around = imports_of(&root)
+        .into_iter()
+        .filter(|(it, named)| it.starts_with(&tables) && named.contains(&tables));
+    assert_eq!(around.map(|(module, _)| module).collect::<Vec<_>>(), Vec::<PathBuf>::new());
 }
 
 #[test]

@@ -432,3 +432,11 @@ pub enum RestoreFailure {
     #[error(transparent)]
     Machine(#[from] MachineError),
 }
+
+pub(crate) fn cannot_store(error: io::Error) -> RestoreFailure {
+    RestoreFailure::CannotStore(MachineError::storage("storing a snapshot")(error))
+}
+
+pub(crate) fn no_restore() -> RestoreFailure {
+    RestoreFailure::BadSnapshot("no restore was started".to_owned())
+}

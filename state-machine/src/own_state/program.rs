@@ -25,7 +25,7 @@ use super::timing::Timing;
 use crate::any_machine::forward;
 use crate::machine::{
     Agenda, Attachment, Attempt, Bytes, Callers, CommandResult, Comparable, Effect, Entry, Listed,
-    LogId, Machine, MachineError, Notice, Position, RestoreFailure, ValidationResult,
+    LogId, Machine, MachineError, Notice, Position, RestoreFailure, ValidationResult, no_restore,
 };
 use crate::mishaps::Mishaps;
 use crate::program::limits::{ENVELOPE_BYTES, too_long};
@@ -181,10 +181,6 @@ fn remove_temporary(directory: &Path) {
             drop(fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)));
         }
     }
-}
-
-fn no_restore() -> RestoreFailure {
-    RestoreFailure::BadSnapshot("no restore was started".to_owned())
 }
 
 impl<L: Launcher> Machine for Program<L> {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use serde_json::value::RawValue;
 
 use super::timing::Timing;
-use crate::machine::{MachineError, NoSnapshot, RestoreFailure};
+use crate::machine::{NoSnapshot, RestoreFailure, cannot_store};
 use crate::program::message::{Answer, Encoding};
 
 /// Last byte of a stream with the state from the answer.
@@ -145,10 +145,6 @@ impl ReceivedState {
         }
         Ok(RestoredState::Content(state.into()))
     }
-}
-
-fn cannot_store(error: io::Error) -> RestoreFailure {
-    RestoreFailure::CannotStore(MachineError::storage("storing a snapshot")(error))
 }
 
 fn not_a_state(error: impl std::fmt::Display) -> RestoreFailure {

@@ -13,17 +13,26 @@ mod statements;
 mod wal;
 mod workflows;
 
+use std::collections::BTreeMap;
+use std::fs::File;
 use std::io::Read;
-use std::time::Instant;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
+use protocol::level::{self, Level};
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
+use protocol::machine::calls::Trace;
+use protocol::machine::timers::Selection;
+use rusqlite::Connection;
 use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::sql::{FILE, failure, functions};
 use super::*;
-use crate::machine::{CommandResult, Entry, Event, RestoreFailure};
+use crate::machine::{CommandResult, Entry, Event, LogId, MachineError, Position, RestoreFailure};
 
 const NOON_MS: u64 = 1_767_268_800_000;
 const SCHEMA: &str = "
@@ -145,12 +154,12 @@ impl Node {
     }
 
     fn checksum(&self) -> u64 {
-        self.tables.comparable().checksum().unwrap()
+        self.tables.storage.comparable().checksum().unwrap()
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), RestoreFailure> {
-        self.tables.begin_restore()?;
-        snapshot.chunks(999).try_for_each(|piece| self.tables.write_restore(piece))?;
+        self.tables.storage.begin_restore()?;
+        snapshot.chunks(999).try_for_each(|piece| self.tables.storage.write_restore(piece))?;
         self.tables.finish_restore(LogId { term: 3, index: 99 })
     }
 }
@@ -427,8 +436,7 @@ fn schedule_follows_its_zone_and_the_present_version() {
     let mut node = Node::new();
     let serve = |node: &mut Node, schedules: Value| {
         let tables = json!({"migrations": [{"name": "m1", "sql": SCHEMA}], "schedules": schedules});
-        node.tables.serve(Arc::new(Declaration::read(None, &tables)?)).unwrap();
-        Ok::<_, declaration::DeclarationError>(())
+        Declaration::read(None, &tables).map(|it| node.tables.serve(Arc::new(it)).unwrap())
     };
     // As a leader does. Returns the next time.
     let plan = |node: &mut Node| {
@@ -474,8 +482,8 @@ fn tables_of_a_trial_take_a_snapshot_as_it_is() {
     // A copy of several steps.
     node.run(json!(["INSERT INTO t VALUES (1, zeroblob(3e6)), (3, zeroblob(3e6 + 1))"]));
     trial.run(json!(["INSERT INTO t VALUES (2, 2)"]));
-    trial.tables.is_scratch = true;
-    trial.restore(&bytes(node.tables.snapshot())).unwrap();
+    trial.tables.storage.is_scratch = true;
+    trial.restore(&bytes(node.tables.storage.snapshot())).unwrap();
     assert_eq!((trial.checksum(), trial.tables.applied().index), (node.checksum(), 99));
     assert!(trial.run(json!(["INSERT INTO child VALUES (2)"])).contains("FOREIGN KEY"));
 }
@@ -484,7 +492,7 @@ fn tables_of_a_trial_take_a_snapshot_as_it_is() {
 fn snapshot_has_the_state_of_its_beginning_and_survives_a_restart() {
     let (mut first, mut second) = (Node::new(), Node::new());
     first.run(json!(["INSERT INTO t (v) VALUES (1)", timer(5, &["INSERT INTO t (v) VALUES (3)"])]));
-    let (checksum, snapshot) = (first.checksum(), first.tables.snapshot());
+    let (checksum, snapshot) = (first.checksum(), first.tables.storage.snapshot());
     first.run(json!(["INSERT INTO t (v) VALUES (2)"]));
     let snapshot = bytes(snapshot);
     assert_ne!(first.checksum(), checksum);
@@ -515,8 +523,8 @@ fn damaged_tables_give_no_snapshot_and_are_reported() {
     std::os::unix::fs::FileExt::write_all_at(&file, &[0xff; 8], u64::from(page - 1) * 4096)
         .unwrap();
     let mut node = Node::open(directory);
-    node.tables.snapshot().read(&mut [0]).unwrap_err();
-    assert!(matches!(node.tables.check(), Err(MachineError::Damaged { .. })));
+    node.tables.storage.snapshot().read(&mut [0]).unwrap_err();
+    assert!(matches!(node.tables.storage.check(), Err(MachineError::Damaged { .. })));
     let fault = node.batch(&[call(json!(["DELETE FROM t"]))]);
     assert!(matches!(fault, Err(Fault::Machine(MachineError::Damaged { .. }))), "{fault:?}");
 }

@@ -160,7 +160,7 @@ impl<L: Launcher> Machine for WithTables<L> {
     }
 
     fn check(&mut self) -> Result<Option<Duration>, MachineError> {
-        self.tables.check()?;
+        self.tables.storage.check()?;
         self.tables.convert_if_due()?;
         if self.alone.is_some() {
             return self.look_for_program().map(Some);
@@ -243,7 +243,7 @@ impl<L: Launcher> Machine for WithTables<L> {
 
     fn notify(&mut self, notice: &Notice) -> Result<(), MachineError> {
         if let Notice::Leader { here, leader, .. } = notice {
-            self.tables.conversion.leads = *here;
+            self.tables.storage.conversion.leads = *here;
             // As long as nobody leads, this node may be elected again, and then its attempts count.
             if let Some(shared) =
                 self.setup.shared_effects.as_ref().filter(|_| !here && leader.is_some())
@@ -292,15 +292,15 @@ impl<L: Launcher> Machine for WithTables<L> {
     }
 
     fn wants_snapshot(&self) -> bool {
-        self.tables.conversion.wants_snapshot.get()
+        self.tables.storage.conversion.wants_snapshot.get()
     }
 
     fn snapshot(&self) -> Result<Box<dyn Read + Send>, MachineError> {
-        Ok(self.tables.snapshot())
+        Ok(self.tables.storage.snapshot())
     }
 
     fn comparable(&self) -> Result<Option<Comparable>, MachineError> {
-        Ok(Some(self.tables.comparable()))
+        Ok(Some(self.tables.storage.comparable()))
     }
 
     fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
@@ -319,8 +319,17 @@ impl<L: Launcher> Machine for WithTables<L> {
     forward! { &mut Self, tables:
         sync() -> Result<(), MachineError>;
         begin_sync() -> Result<(), MachineError>;
-        begin_restore() -> Result<(), RestoreFailure>;
-        write_restore(bytes: &[u8]) -> Result<(), RestoreFailure>;
-        abandon_restore();
+    }
+
+    fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
+        self.tables.storage.begin_restore()
+    }
+
+    fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
+        self.tables.storage.write_restore(bytes)
+    }
+
+    fn abandon_restore(&mut self) {
+        self.tables.storage.abandon_restore();
     }
 }

@@ -34,7 +34,7 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
         let elapsed = || program.now().saturating_duration_since(began);
         let terms =
             tables::Terms { rules: program, given_up, budget, free_bytes, elapsed: &elapsed };
-        let (mut ran, broken) = tables::run_once(tables, terms, entries)?;
+        let (mut ran, broken) = tables.run_once(terms, entries)?;
         if let Some(Setback { reason, .. }) = ran.setback.as_mut().filter(|_| self.setup.is_node())
             && let Some(end) = reason.find("): ").filter(|_| reason.starts_with(ENDED))
         {
@@ -51,7 +51,7 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
 
     fn repeat(&mut self, repetition: &Repetition) -> Result<Repeated, MachineError> {
         self.tables.convert_if_due()?;
-        tables::repeat(&mut self.tables, repetition)
+        self.tables.repeat(repetition)
     }
 
     fn purge(&mut self) -> Result<io::Result<()>, MachineError> {
@@ -62,7 +62,7 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
     }
 
     fn is_purged(&self) -> bool {
-        self.tables.is_purged()
+        self.tables.storage.is_purged
     }
 
     fn paces(&self) -> BTreeMap<String, Pace> {

@@ -62,7 +62,7 @@ impl<L: Launcher> Setup<L> {
 
     /// Prepares the tables for their purpose.
     pub(super) fn tend(&self, tables: &mut Tables) -> Result<(), MachineError> {
-        tables.is_scratch = self.is_trial();
+        tables.storage.is_scratch = self.is_trial();
         if self.queries.is_some() {
             tables.take_temporary_files()?;
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use protocol::internal::functions::Kind;
 use protocol::machine::agenda::MAX_EFFECT_BYTES;
@@ -151,7 +151,7 @@ impl Tries {
         let (at, version) = (Position::of(&effect.id).unwrap_or_default(), program.version());
         let tries = self.counter(at, attempt);
         let number = tries.load(Ordering::Acquire).saturating_add(1);
-        let now_ms = UNIX_EPOCH.elapsed().map_or(0, |it| it.as_millis().try_into().unwrap_or(0));
+        let now_ms = protocol::wall_clock_ms();
         let mut terms = match tables.terms_of_effect(at, number, now_ms) {
             Ok(terms) => terms,
             Err(error) => return failed_attempt(error.to_string()),

@@ -9,12 +9,10 @@ use protocol::internal::edits::{Part, Tally};
 use rusqlite::config::DbConfig;
 use rusqlite::{OptionalExtension, params};
 
-use super::super::guard::Mode;
-use super::super::searches;
-use super::super::sql::{Failure, Sql, quoted, rejected};
-use super::super::tokens::{Kind, Token, code};
 use super::shape::{ROWID, Shape, listed};
 use super::{OfNode, STAGE, with_setting};
+use crate::tables::sql::tokens::{Kind, Token, code};
+use crate::tables::sql::{Failure, Mode, Sql, quoted, rejected, searches};
 
 fn twin(name: &str) -> String {
     format!("{STAGE}{name}")

@@ -8,19 +8,17 @@ use protocol::internal::edits::{Keys, Merge, Part, Taken, Tally};
 use rusqlite::config::DbConfig;
 use rusqlite::types::Value;
 
-use super::super::guard::Mode;
-use super::super::searches;
-use super::super::sql::{CONSTRAINT, Failure, Sql, quoted, rejected};
-use super::super::tokens::code;
-use super::super::writes::Counters;
 use super::shape::{Link, Shape, listed, position};
 use super::{OfNode, STAGE, taken_ids, with_setting};
+use crate::tables::sql::{
+    CONSTRAINT, Counters, Failure, Mode, Sql, code, quoted, rejected, searches,
+};
 
 /// Most bytes of the keys that the result of all parts names.
 const NAMED_BYTES: usize = 512 << 10;
 
 #[derive(Clone, Copy)]
-pub(in crate::tables) enum Fate {
+pub(crate) enum Fate {
     Missing,
     Replacing,
     Equal,
@@ -34,25 +32,25 @@ pub(in crate::tables) enum Fate {
 const ORPHAN: u64 = Fate::Orphan as u64;
 
 /// A part, and the table in which its rows wait. That has the columns `c0`, `c1` and so on, `fate` and `old`.
-pub(in crate::tables) struct Staged {
-    pub(in crate::tables) part: Part,
-    pub(in crate::tables) stage: String,
+pub(crate) struct Staged {
+    pub(crate) part: Part,
+    pub(crate) stage: String,
     shape: Shape,
-    pub(super) table: String,
+    pub(crate) table: String,
     /// Places among the columns of the part.
-    pub(super) key: Vec<usize>,
-    pub(in crate::tables) links: Vec<Link>,
+    pub(crate) key: Vec<usize>,
+    pub(crate) links: Vec<Link>,
 }
 
 fn joined(items: impl IntoIterator<Item = String>, between: &str) -> String {
     items.into_iter().collect::<Vec<_>>().join(between)
 }
 
-pub(in crate::tables) fn cells(places: impl IntoIterator<Item = usize>) -> String {
+pub(crate) fn cells(places: impl IntoIterator<Item = usize>) -> String {
     joined(places.into_iter().map(|it| format!("c{it}")), ", ")
 }
 
-pub(in crate::tables) fn insert_of(number: usize, Part { columns, .. }: &Part) -> String {
+pub(crate) fn insert_of(number: usize, Part { columns, .. }: &Part) -> String {
     format!(
         "INSERT OR IGNORE INTO {STAGE}{number} VALUES ({}NULL, NULL)",
         "?, ".repeat(columns.len())
@@ -71,11 +69,7 @@ pub(super) fn finish(sql: &Sql, parts: &[Part], merge: Merge) -> Result<Vec<Tall
 }
 
 /// Writes the rows whose fate is to be written, unless a constraint refuses them or their parents.
-pub(in crate::tables) fn write(
-    sql: &Sql,
-    all: &[Staged],
-    merge: Merge,
-) -> Result<Vec<Tally>, Failure> {
+pub(crate) fn write(sql: &Sql, all: &[Staged], merge: Merge) -> Result<Vec<Tally>, Failure> {
     if merge.taken == Taken::Renumber {
         taken_ids::renumber(sql, all, merge)?;
     }
@@ -148,7 +142,7 @@ fn try_to_write(
 }
 
 impl Staged {
-    pub(in crate::tables) fn of(sql: &Sql, number: usize, part: &Part) -> Result<Self, Failure> {
+    pub(crate) fn of(sql: &Sql, number: usize, part: &Part) -> Result<Self, Failure> {
         let name = &part.table;
         let shape = sql.guarded(Mode::Node, |db| Shape::of(db, name))?;
         let shape = shape.ok_or_else(|| rejected(format!("the cluster has no table {name}")))?;
@@ -160,7 +154,7 @@ impl Staged {
     }
 
     /// Its columns compare as those of the table do, so that a row finds its parent there.
-    pub(in crate::tables) fn create(&self, sql: &Sql) -> Result<(), Failure> {
+    pub(crate) fn create(&self, sql: &Sql) -> Result<(), Failure> {
         let Self { stage, shape, part, .. } = self;
         let column = |(place, name): (usize, &String)| {
             let declared = shape
@@ -183,18 +177,18 @@ impl Staged {
     }
 
     /// Returns the places of these columns, if the part has them all.
-    pub(in crate::tables) fn places(&self, names: &[String]) -> Option<Vec<usize>> {
+    pub(crate) fn places(&self, names: &[String]) -> Option<Vec<usize>> {
         names.iter().map(|it| position(&self.part.columns, it)).collect()
     }
 
     /// Whether SQLite gives the ids of its table out again. An id that is also a foreign key follows its parent.
-    pub(in crate::tables) fn has_reused_ids(&self) -> bool {
+    pub(crate) fn has_reused_ids(&self) -> bool {
         let is_link = |it: &Link| self.places(&it.from).is_some_and(|from| from == self.key);
         !self.part.relinks && self.shape.reuses_ids() && !self.links.iter().any(is_link)
     }
 
     /// Returns the parts to which the chosen foreign keys refer, each with the places of the key here and there.
-    pub(super) fn parents<'a>(
+    pub(crate) fn parents<'a>(
         &'a self,
         all: &'a [Self],
         is_chosen: fn(&Link) -> bool,
@@ -216,7 +210,7 @@ impl Staged {
     }
 
     /// Compares the rows that have no fate yet with those of the table.
-    pub(in crate::tables) fn classify(&self, sql: &Sql, merge: Merge) -> Result<(), Failure> {
+    pub(crate) fn classify(&self, sql: &Sql, merge: Merge) -> Result<(), Failure> {
         let Self { stage, table, .. } = self;
         let has_key =
             self.key.iter().map(|it| format!("now.{} IS {stage}.c{it}", self.column(*it)));

@@ -5,8 +5,7 @@ use protocol::internal::edits::Part;
 use rusqlite::types::ValueRef;
 use serde::{Deserialize, Serialize};
 
-use super::super::guard::Mode;
-use super::super::sql::{Failure, Sql, rejected};
+use crate::tables::sql::{Failure, Mode, Sql, rejected};
 
 pub(super) const UNREADABLE: &str = "the rows of this step cannot be read";
 
@@ -19,11 +18,11 @@ enum Cell<'a> {
     Blob(#[serde(with = "serde_bytes")] &'a [u8]),
 }
 
-pub(in crate::tables) fn begin_row(rows: &mut Vec<u8>, place: u64) {
+pub(crate) fn begin_row(rows: &mut Vec<u8>, place: u64) {
     postcard::to_io(&place, rows).expect("memory can be written");
 }
 
-pub(in crate::tables) fn add_value(rows: &mut Vec<u8>, value: ValueRef<'_>) {
+pub(crate) fn add_value(rows: &mut Vec<u8>, value: ValueRef<'_>) {
     let cell = match value {
         ValueRef::Null => Cell::Null,
         ValueRef::Integer(it) => Cell::Integer(it),

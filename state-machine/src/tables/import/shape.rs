@@ -2,55 +2,53 @@
 
 use rusqlite::{Connection, OptionalExtension, Result};
 
-use super::super::guard::is_reserved;
-use super::super::sql::quoted;
-use super::super::tokens::code;
+use crate::tables::sql::{code, is_reserved, quoted};
 
-pub(in crate::tables) const ROWID: &str = "_rowid_";
+pub(crate) const ROWID: &str = "_rowid_";
 
-pub(in crate::tables) struct Shape {
+pub(crate) struct Shape {
     /// As the schema spells it.
-    pub(in crate::tables) name: String,
+    pub(crate) name: String,
     /// The statement that has made it.
-    pub(in crate::tables) create: String,
-    pub(in crate::tables) is_search: bool,
+    pub(crate) create: String,
+    pub(crate) is_search: bool,
     /// Whether it has rowids that no column shows.
-    pub(in crate::tables) hides_rowid: bool,
+    pub(crate) hides_rowid: bool,
     /// Those that a statement can write.
-    pub(in crate::tables) columns: Vec<Column>,
+    pub(crate) columns: Vec<Column>,
     /// The generated columns.
-    pub(in crate::tables) computed: Vec<String>,
+    pub(crate) computed: Vec<String>,
     /// The primary key, or else [`ROWID`].
-    pub(in crate::tables) key: Vec<String>,
+    pub(crate) key: Vec<String>,
 }
 
-pub(in crate::tables) struct Column {
-    pub(in crate::tables) name: String,
+pub(crate) struct Column {
+    pub(crate) name: String,
     /// In upper case.
-    pub(in crate::tables) declared: String,
-    pub(in crate::tables) is_required: bool,
+    pub(crate) declared: String,
+    pub(crate) is_required: bool,
 }
 
 /// A foreign key.
-pub(in crate::tables) struct Link {
-    pub(in crate::tables) id: i64,
-    pub(in crate::tables) parent: String,
-    pub(in crate::tables) from: Vec<String>,
-    pub(in crate::tables) to: Vec<String>,
-    pub(in crate::tables) on_delete: String,
+pub(crate) struct Link {
+    pub(crate) id: i64,
+    pub(crate) parent: String,
+    pub(crate) from: Vec<String>,
+    pub(crate) to: Vec<String>,
+    pub(crate) on_delete: String,
 }
 
 /// Returns the names in double quotes, with commas between them.
-pub(in crate::tables) fn listed(names: &[String]) -> String {
+pub(crate) fn listed(names: &[String]) -> String {
     names.iter().map(|it| quoted(it)).collect::<Vec<_>>().join(", ")
 }
 
-pub(in crate::tables) fn position(names: &[String], name: &str) -> Option<usize> {
+pub(crate) fn position(names: &[String], name: &str) -> Option<usize> {
     names.iter().position(|it| it.eq_ignore_ascii_case(name))
 }
 
 /// Returns the tables and searches of the program, in the order of their names.
-pub(in crate::tables) fn names(db: &Connection) -> Result<Vec<String>> {
+pub(crate) fn names(db: &Connection) -> Result<Vec<String>> {
     let select = "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type IN ('table', 'virtual') \
                   AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY name";
     let all: Vec<String> =
@@ -60,7 +58,7 @@ pub(in crate::tables) fn names(db: &Connection) -> Result<Vec<String>> {
 
 impl Shape {
     /// Returns `None` unless the program has such a table or search.
-    pub(in crate::tables) fn of(db: &Connection, name: &str) -> Result<Option<Self>> {
+    pub(crate) fn of(db: &Connection, name: &str) -> Result<Option<Self>> {
         let select = "SELECT it.name, it.type = 'virtual', it.wr, s.sql FROM pragma_table_list(?) it JOIN main.sqlite_schema s \
                       ON s.name = it.name AND s.type = 'table' WHERE it.schema = 'main' AND it.type IN ('table', 'virtual')";
         let found =
@@ -91,12 +89,12 @@ impl Shape {
         Ok(Some(Self { name, create, is_search, hides_rowid, columns, computed, key }))
     }
 
-    pub(in crate::tables) fn column_names(&self) -> Vec<String> {
+    pub(crate) fn column_names(&self) -> Vec<String> {
         self.columns.iter().map(|it| it.name.clone()).collect()
     }
 
     /// Returns the collation by which a unique index compares a column, as a foreign key that refers to it does.
-    pub(in crate::tables) fn collation(&self, db: &Connection, column: &str) -> Result<String> {
+    pub(crate) fn collation(&self, db: &Connection, column: &str) -> Result<String> {
         let select = "SELECT it.coll FROM pragma_index_list(?, 'main') list, pragma_index_xinfo(list.name, 'main') it \
                       WHERE list.\"unique\" AND it.key AND it.name = ? COLLATE NOCASE ORDER BY list.origin = 'c', list.name";
         let found =
@@ -105,14 +103,14 @@ impl Shape {
     }
 
     /// Whether SQLite gives the id of a deleted row to a new one.
-    pub(in crate::tables) fn reuses_ids(&self) -> bool {
+    pub(crate) fn reuses_ids(&self) -> bool {
         let is_id = |it: &Column| self.key == [&*it.name] && it.declared == "INTEGER";
         !self.hides_rowid
             && self.columns.iter().any(is_id)
             && !code(&self.create).any(|it| it.is(&["AUTOINCREMENT", "WITHOUT"]))
     }
 
-    pub(in crate::tables) fn links(&self, db: &Connection) -> Result<Vec<Link>> {
+    pub(crate) fn links(&self, db: &Connection) -> Result<Vec<Link>> {
         let select = "SELECT id, \"table\", \"from\", \"to\", on_delete FROM pragma_foreign_key_list(?, 'main') ORDER BY id, seq";
         let mut links: Vec<Link> = Vec::new();
         for column in db.prepare(select)?.query_map([&self.name], |row| row.try_into())? {

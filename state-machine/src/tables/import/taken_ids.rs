@@ -1,9 +1,8 @@
 //! Without AUTOINCREMENT, SQLite gives the ids of deleted rows to new ones. A [merge](super::merging) then either lets the old
 //! rows stay away, with the parents that would lack them, or gives them new ids.
 
-use super::super::guard::Mode;
-use super::super::sql::{Failure, Sql, rejected};
 use super::merging::{Fate, Staged, cells};
+use crate::tables::sql::{Failure, Mode, Sql, rejected};
 use protocol::internal::edits::Merge;
 
 /// Half an order is worse than none, because nobody would notice it. A later merge with new ids then finds the whole order missing.

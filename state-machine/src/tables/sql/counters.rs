@@ -6,10 +6,10 @@
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 
-use super::super::guard::COUNTERS;
-use super::super::tokens::{calls, code, has_word};
-use super::super::writes::Counters;
 use super::Sql;
+use super::guard::COUNTERS;
+use super::tokens::{calls, code, has_word};
+use super::writes::Counters;
 
 /// Notices a new row that has the same rowid as the last one of the connection.
 #[derive(Default)]
@@ -28,12 +28,12 @@ impl SameRowid {
 
 impl Sql {
     /// Call it at the beginning of a run or a migration, and before a copy repeats a statement.
-    pub(in crate::tables) fn set_counters(&self, counters: Counters) {
+    pub(crate) fn set_counters(&self, counters: Counters) {
         self.counters.set(counters);
     }
 
     /// Call it before a statement of the program. Returns the values that the statement can see.
-    pub(in crate::tables) fn show_counters(&self, text: &str) -> rusqlite::Result<Counters> {
+    pub(crate) fn show_counters(&self, text: &str) -> rusqlite::Result<Counters> {
         let may_ask = self.schema.get().asks_counters
             || COUNTERS.iter().any(|it| has_word(text, it)) && calls(text, &COUNTERS);
         let shown = if may_ask { self.counters.get() } else { Counters::default() };
@@ -56,7 +56,7 @@ impl Sql {
     }
 
     /// Call it directly after a statement that can write, if that has succeeded. Returns how many rows it has changed.
-    pub(in crate::tables) fn read_counters(&self, text: &str) -> u64 {
+    pub(crate) fn read_counters(&self, text: &str) -> u64 {
         // `DROP TABLE IF EXISTS` can write, too, but leaves the count of some earlier statement.
         let Some(first) = code(text)
             .next()

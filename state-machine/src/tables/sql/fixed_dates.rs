@@ -2,10 +2,10 @@
 //!
 //! With the text `'now'` in its column, a row would get another key each time, and could never be deleted. SQLite's
 //! own functions refuse that, but ours cannot see that an index calls them. So a temporary trigger
-//! computes these expressions again for each written row, with functions that [refuse the clock](super::super::functions).
+//! computes these expressions again for each written row, with functions that [refuse the clock](super::functions).
 
-use super::super::functions::{FIXED, OF_DATES};
-use super::super::tokens::{Token, code};
+use super::functions::{FIXED, OF_DATES};
+use super::tokens::{Token, code};
 use super::{Sql, quoted};
 
 /// A table, and its expressions with dates.
@@ -93,7 +93,7 @@ impl Sql {
     }
 
     /// Creates the triggers for the present schema.
-    pub(in crate::tables) fn guard_dates(&self) -> rusqlite::Result<()> {
+    pub(crate) fn guard_dates(&self) -> rusqlite::Result<()> {
         self.stop_guarding_dates()?;
         for (number, dated) in self.dated_tables()?.iter().enumerate() {
             let key = "SELECT name FROM pragma_table_info(?1, 'main') WHERE pk AND (SELECT wr FROM pragma_table_list(?1) WHERE schema = 'main')";
@@ -114,7 +114,7 @@ impl Sql {
     }
 
     /// Call it before the schema changes.
-    pub(in crate::tables) fn stop_guarding_dates(&self) -> rusqlite::Result<()> {
+    pub(crate) fn stop_guarding_dates(&self) -> rusqlite::Result<()> {
         let names = "SELECT name FROM sqlite_temp_schema WHERE name GLOB 'outrigger_dates_*'";
         let names: Vec<String> =
             self.own(names)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
@@ -124,7 +124,7 @@ impl Sql {
     }
 
     /// Fails if a row, or the schema itself, gives the clock to an index or a generated column.
-    pub(in crate::tables) fn check_dates(&self) -> rusqlite::Result<()> {
+    pub(crate) fn check_dates(&self) -> rusqlite::Result<()> {
         for dated in self.dated_tables()? {
             let (table, list) = (quoted(&dated.table), dated.expressions.join(", "));
             // The join gives an empty table one row of NULLs.

@@ -1,9 +1,9 @@
 //! The savepoints of a program. The node keeps their names, and SQLite knows them all by one name. So no
 //! program can end a savepoint of the node, and the node learns which writes a rollback has undone.
 
-use super::super::guard::{self, OWN};
-use super::super::tokens::{Kind, code};
-use super::super::writes::{Journal, Mark};
+use super::guard::{self, OWN};
+use super::tokens::{Kind, code};
+use super::writes::{Journal, Mark};
 use super::{Failure, Sql, rejected};
 
 /// Most that are open at a time.
@@ -15,7 +15,7 @@ pub(super) struct Savepoints(Vec<(String, Mark)>);
 
 #[derive(Debug, thiserror::Error)]
 #[error("the savepoint {0} was never released. End it with RELEASE, also after ROLLBACK TO")]
-pub(in crate::tables) struct Unreleased(String);
+pub(crate) struct Unreleased(String);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Step {
@@ -45,7 +45,7 @@ fn parse(text: &str) -> Option<(Step, &str)> {
 
 impl Sql {
     /// Runs a statement if it is about a savepoint. Returns whether it is.
-    pub(in crate::tables) fn savepoint(&self, text: &str) -> Result<bool, Failure> {
+    pub(crate) fn savepoint(&self, text: &str) -> Result<bool, Failure> {
         let Some((step, name)) = parse(text) else { return Ok(false) };
         let (Savepoints(open), mut journal) =
             (&mut *self.savepoints.borrow_mut(), self.journal.borrow_mut());
@@ -79,7 +79,7 @@ impl Sql {
     }
 
     /// Call it at the end of a run or a migration. After an error, the caller must undo that.
-    pub(in crate::tables) fn forget_savepoints(&self) -> Result<(), Unreleased> {
+    pub(crate) fn forget_savepoints(&self) -> Result<(), Unreleased> {
         self.savepoints.take().0.pop().map_or(Ok(()), |(name, _)| Err(Unreleased(name)))
     }
 }

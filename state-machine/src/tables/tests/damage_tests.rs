@@ -60,13 +60,13 @@ impl Node {
     }
 
     fn restore_at(&mut self, snapshot: &[u8], index: u64) {
-        self.tables.begin_restore().unwrap();
-        self.tables.write_restore(snapshot).unwrap();
+        self.tables.storage.begin_restore().unwrap();
+        self.tables.storage.write_restore(snapshot).unwrap();
         self.tables.finish_restore(LogId { term: 3, index }).unwrap();
     }
 
     fn has_checksums(&self) -> bool {
-        self.tables.pages.is_some()
+        self.tables.storage.has_checksums()
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -87,7 +87,7 @@ impl Node {
     }
 
     fn is_damaged(&self) -> bool {
-        matches!(self.tables.check(), Err(MachineError::Damaged { .. }))
+        matches!(self.tables.storage.check(), Err(MachineError::Damaged { .. }))
     }
 }
 
@@ -148,7 +148,7 @@ impl Victim {
                 // The next commit starts the WAL again.
                 node.checkpoint();
             } else if step == 53 {
-                let reader = node.tables.comparable();
+                let reader = node.tables.storage.comparable();
                 node.run(json!([insert(300)]));
                 truth.insert(node.tables.applied().index, node.query(&call(json!([READ_ALL]))));
                 node.checkpoint();
@@ -159,7 +159,7 @@ impl Victim {
         let frames = usize::try_from(node.wal_pages()).unwrap();
         let wal = File::options().write(true).open(node.path(WAL)).unwrap();
         wal.set_len((WAL_HEADER_BYTES + frames * FRAME_BYTES) as u64).unwrap();
-        Self { snapshot: bytes(node.tables.snapshot()), node, truth }
+        Self { snapshot: bytes(node.tables.storage.snapshot()), node, truth }
     }
 
     /// Returns whether the damage was reported. Otherwise all that the tables give out must be true.
@@ -176,7 +176,7 @@ impl Victim {
             "{answer:.99}"
         );
         let (mut snapshot, mut other) = (Vec::new(), Node::with_checksums());
-        if node.tables.snapshot().read_to_end(&mut snapshot).is_ok() {
+        if node.tables.storage.snapshot().read_to_end(&mut snapshot).is_ok() {
             other.restore(&snapshot).unwrap();
             assert!(other.query(&read) == *truth, "a snapshot has spread it");
         }
@@ -239,8 +239,8 @@ fn flipped_bit_fails_a_query_a_command_and_a_snapshot() {
     edit(&directory.path().join(FILE), flip_in("balance 1000"));
     let mut node = reopen(directory).unwrap();
     assert!(node.query(&call(json!([READ_ALL]))).contains("cannot read its tables"));
-    assert!(node.tables.check().unwrap_err().to_string().contains("has a wrong checksum"));
-    node.tables.snapshot().read(&mut [0]).unwrap_err();
+    assert!(node.tables.storage.check().unwrap_err().to_string().contains("has a wrong checksum"));
+    node.tables.storage.snapshot().read(&mut [0]).unwrap_err();
     let fault = node.batch(&[call(json!([READ_ALL]))]);
     assert!(matches!(fault, Err(Fault::Machine(MachineError::Damaged { .. }))), "{fault:?}");
 }
@@ -301,15 +301,15 @@ fn busy_tables_are_never_taken_for_damaged() {
         node.run(json!([insert(150_000), "INSERT INTO t SELECT * FROM t"]));
         node.run(json!([insert(90_000), format!("DELETE FROM t WHERE id % 3 = {}", step % 3)]));
         if step % 7 == 0 {
-            reader = reader.is_none().then(|| node.tables.comparable());
+            reader = reader.is_none().then(|| node.tables.storage.comparable());
             node.checkpoint();
         }
         if step % 30 == 29 {
             let mut copy = reopen(node.killed()).unwrap();
-            copy.restore_at(&bytes(node.tables.snapshot()), 999);
+            copy.restore_at(&bytes(node.tables.storage.snapshot()), 999);
             assert_eq!(copy.checksum(), node.checksum());
         }
-        node.tables.check().unwrap();
+        node.tables.storage.check().unwrap();
     }
 }
 
@@ -330,7 +330,7 @@ fn tables_are_converted_after_the_level_and_a_comparison_and_keep_their_rowids()
     node.tables.convert_if_due().unwrap();
     assert!(!node.has_checksums(), "a comparison before the level does not count");
 
-    let (running, applied) = (node.tables.snapshot(), node.tables.applied());
+    let (running, applied) = (node.tables.storage.snapshot(), node.tables.applied());
     assert_eq!(node.checksum(), before);
     node.tables.convert_if_due().unwrap();
     assert!(node.has_checksums());
@@ -341,7 +341,7 @@ fn tables_are_converted_after_the_level_and_a_comparison_and_keep_their_rowids()
     let mut other = Node::with_checksums();
     other.restore_at(&bytes(running), 99);
     assert_eq!(other.checksum(), before);
-    node.tables.check().unwrap();
+    node.tables.storage.check().unwrap();
 
     let left = node.killed();
     let plain = Connection::open(left.path().join(FILE)).unwrap();
@@ -360,9 +360,9 @@ fn tables_that_once_had_autoincrement_are_converted() {
     node.tables.note_level(SOUND_TABLES);
     let before = node.checksum();
     node.tables.convert_if_due().unwrap();
-    assert!(node.has_checksums() && node.tables.conversion.wants_snapshot.get());
+    assert!(node.has_checksums() && node.tables.storage.conversion.wants_snapshot.get());
     assert_eq!(node.checksum(), before);
-    assert!(!bytes(node.tables.snapshot()).is_empty());
+    assert!(!bytes(node.tables.storage.snapshot()).is_empty());
 }
 
 /// Its pages have valid checksums, but do not fit the WAL.
@@ -370,7 +370,7 @@ fn tables_that_once_had_autoincrement_are_converted() {
 fn query_does_not_follow_a_file_that_somebody_has_put_in_place() {
     let (mut node, other) = (Node::with_checksums(), Node::with_checksums());
     node.run(json!([insert(9)]));
-    node.tables.database.open_file().unwrap();
+    node.tables.database().open_file().unwrap();
     fs::rename(other.killed().path().join(FILE), node.path(FILE)).unwrap();
     assert!(node.values().contains("was deleted or replaced") && node.is_damaged());
 }
@@ -383,7 +383,7 @@ fn damaged_index_gets_no_checksum() {
     edit(&directory.path().join(FILE), flip_in("indexed"));
     let mut node = reopen(directory).unwrap();
     node.tables.note_level(SOUND_TABLES);
-    node.tables.comparable().checksum().unwrap_err();
+    node.tables.storage.comparable().checksum().unwrap_err();
     node.tables.convert_if_due().unwrap();
     assert!(node.is_damaged() && !node.has_checksums());
 }
@@ -395,7 +395,7 @@ fn snapshot_of_each_format_restores_tables_of_the_other() {
     for (from, mut to) in [(&old, Node::with_checksums()), (&new, Node::of_first_format())] {
         to.tables.serve(declaration(&[SCHEMA])).unwrap();
         to.tables.tend().unwrap();
-        to.restore_at(&bytes(from.tables.snapshot()), 99);
+        to.restore_at(&bytes(from.tables.storage.snapshot()), 99);
         let to = reopen(to.killed()).unwrap();
         assert_eq!((to.checksum(), to.has_checksums()), (from.checksum(), from.has_checksums()));
     }
@@ -405,7 +405,7 @@ fn snapshot_of_each_format_restores_tables_of_the_other() {
 fn interrupted_replacement_is_finished_without_the_old_wal() {
     let (old, mut new) = (Node::of_first_format(), Node::with_checksums());
     new.run(json!([insert(9000)]));
-    let file = bytes(new.tables.snapshot());
+    let file = bytes(new.tables.storage.snapshot());
     for gone in [&[][..], &[FILE], &[FILE, WAL]] {
         let left = old.killed();
         fs::write(left.path().join("next.sqlite"), file.split_last().unwrap().1).unwrap();

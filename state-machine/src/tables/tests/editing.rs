@@ -9,7 +9,7 @@ use protocol::internal::{LAST_PAGE, MORE_PAGES};
 use super::running_once::copy;
 use super::*;
 use crate::machine::EntryKind;
-use crate::tables::sources::SourceError;
+use crate::tables::tools::sources::SourceError;
 
 /// A leader, and a copy without a program that repeats all its writes.
 pub(super) struct Pair {
@@ -47,7 +47,7 @@ impl Pair {
                 elapsed: &Duration::default,
             };
             let mut ran =
-                run_once(&mut self.leader.tables, terms, std::slice::from_ref(&entry)).unwrap().0;
+                self.leader.tables.run_once(terms, std::slice::from_ref(&entry)).unwrap().0;
             let Some(setback) = ran.setback.take() else { break ran };
             assert!(given_up.is_empty(), "{setback:?}");
             given_up.push(setback);
@@ -62,7 +62,7 @@ impl Pair {
             writes,
         };
         for node in [&mut self.leader, &mut self.copy] {
-            assert_eq!(repeat(&mut node.tables, &repetition).unwrap().differs_at, None);
+            assert_eq!(node.tables.repeat(&repetition).unwrap().differs_at, None);
         }
         assert_eq!(self.leader.checksum(), self.copy.checksum());
         ran.runs[0].result()
@@ -105,7 +105,7 @@ impl Pair {
     /// Writes the body of a snapshot to a file.
     pub(super) fn save(&self, name: &str) -> PathBuf {
         let path = self.leader.directory.path().join(name);
-        fs::write(&path, bytes(self.copy.tables.snapshot())).unwrap();
+        fs::write(&path, bytes(self.copy.tables.storage.snapshot())).unwrap();
         path
     }
 }
@@ -221,8 +221,8 @@ const FOUND: &str = "SELECT rowid FROM own('ann') UNION ALL SELECT rowid FROM ou
 #[test]
 fn snapshot_has_its_moment_with_all_rowids_and_nothing_deleted() {
     let mut pair = with_erased_person();
-    let (before, snapshot) = (pair.copy.checksum(), pair.copy.tables.snapshot());
-    drop(pair.copy.tables.snapshot());
+    let (before, snapshot) = (pair.copy.checksum(), pair.copy.tables.storage.snapshot());
+    drop(pair.copy.tables.storage.snapshot());
     pair.write("INSERT INTO people VALUES ('zzlater', 1)");
     let snapshot = bytes(snapshot);
     for gone in ["zzsecret", "zznote", "zzlater", "xxxxxxxx"] {
@@ -278,7 +278,7 @@ fn search_without_content_loses_its_deleted_words_after_earlier_purges() {
         pair.write("INSERT INTO bare (rowid, text) VALUES (0, 'zzsecret')");
         pair.write("INSERT INTO bare (bare, rowid, text) VALUES ('delete', 0, 'zzsecret')");
         pair.copy.tables.purge().unwrap().unwrap();
-        assert!(!has(&bytes(pair.copy.tables.snapshot()), "zzsecret"), "{rows}");
+        assert!(!has(&bytes(pair.copy.tables.storage.snapshot()), "zzsecret"), "{rows}");
     }
     assert_eq!(pair.rows("SELECT count(*) FROM bare('w1')"), "[[7]]");
     pair.write("INSERT INTO bare (bare) VALUES ('integrity-check')");
@@ -298,12 +298,12 @@ fn purged_copy_lists_the_schema_in_the_order_of_the_leader() {
 #[test]
 fn restore_takes_back_that_the_tables_are_purged() {
     let mut pair = Pair::with(SCHEMA);
-    let old = bytes(pair.copy.tables.snapshot());
-    assert!(!pair.copy.tables.is_purged());
+    let old = bytes(pair.copy.tables.storage.snapshot());
+    assert!(!pair.copy.tables.storage.is_purged);
     pair.copy.tables.purge().unwrap().unwrap();
-    assert!(pair.copy.tables.is_purged());
+    assert!(pair.copy.tables.storage.is_purged);
     pair.copy.restore(&old).unwrap();
-    assert!(!pair.copy.tables.is_purged());
+    assert!(!pair.copy.tables.storage.is_purged);
 }
 
 /// Found by a review: these searches have stopped all snapshots, or a purge has indexed further rows.

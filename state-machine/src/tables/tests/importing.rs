@@ -8,7 +8,7 @@ use protocol::internal::edits::{Edit, Step};
 
 use super::editing::Pair;
 use super::*;
-use crate::tables::sources::{Choices, Files, Rehearsal, SourceError};
+use crate::tables::tools::sources::{Choices, Files, Rehearsal, SourceError};
 
 const SHOP: &str = r#"
     CREATE TABLE customers (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT NOT NULL UNIQUE ON CONFLICT IGNORE, note TEXT,
@@ -186,7 +186,7 @@ fn leader_whose_last_step_does_not_count_has_its_empty_tables_again() {
         "SELECT count(*) FROM customers"
     ])));
     later.header.time_ms = NOON_MS;
-    let ran = run_once(&mut pair.leader.tables, terms, &[entry, later]).unwrap().0;
+    let ran = pair.leader.tables.run_once(terms, &[entry, later]).unwrap().0;
     assert_eq!(text(&ran.runs[1].result()), "[[2]]");
     assert_eq!(text(&pair.command(&call(json!([CUSTOMERS])))), "[]");
     pair.step(Step::Finish).unwrap();

@@ -6,7 +6,7 @@ use protocol::internal::edits::{Merge, Taken, Tally};
 
 use super::editing::Pair;
 use super::*;
-use crate::tables::sources::Comeback;
+use crate::tables::tools::sources::Comeback;
 
 const SHOP: &str = "
     CREATE TABLE customers (name TEXT PRIMARY KEY, last_order REFERENCES orders ON DELETE SET NULL);

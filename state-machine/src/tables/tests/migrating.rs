@@ -26,7 +26,7 @@ fn migration_that_fails_on_the_data_changes_nothing_and_its_version_takes_no_sna
     // Where a command runs once, the log brings the migrations after the snapshot.
     node.tables.level = level::SOUND_TABLES;
     node.run(json!(["INSERT INTO t VALUES (1, 1), (2, 2)", "INSERT INTO child VALUES (1)"]));
-    let (before, snapshot) = (node.checksum(), bytes(node.tables.snapshot()));
+    let (before, snapshot) = (node.checksum(), bytes(node.tables.storage.snapshot()));
     for (bad, error) in [
         ("CREATE UNIQUE INDEX i ON t (v > 0)", "UNIQUE"),
         ("ALTER TABLE t ADD w CHECK (v = 1)", "CHECK"),
@@ -96,7 +96,7 @@ fn state_before_the_first_migration_has_no_export() {
     let mut node = Node::new();
     let [body, to] = ["body", "export"].map(|it| node.directory.path().join(it));
     for has_migrated in [false, true] {
-        std::fs::write(&body, bytes(node.tables.snapshot())).unwrap();
+        std::fs::write(&body, bytes(node.tables.storage.snapshot())).unwrap();
         std::fs::write(&to, "").unwrap();
         let exported = export(&body, &to);
         assert_eq!(matches!(exported, Err(ExportError::NotMigrated)), !has_migrated);

@@ -51,7 +51,7 @@ fn watch(node: &Node, rules: &dyn Rules, ask: &Value) -> Reading {
 }
 
 fn numbers(node: &Node) -> Functions {
-    Arc::clone(&node.tables.database).functions(false)
+    Arc::clone(node.tables.database()).functions(false)
 }
 
 fn function(node: &Node, kind: Kind) -> Function {
@@ -83,11 +83,11 @@ fn write_outdates_the_queries_that_can_see_it_and_no_other() {
     ] {
         let mut nodes = shop();
         let before = nodes.each_ref().map(|node| {
-            (node.tables.database.written().borrow().generation, watch(node, &Timeless, &query))
+            (node.tables.database().written().borrow().generation, watch(node, &Timeless, &query))
         });
         let ran = run(&mut nodes[0], &[json!([write])]);
         for (node, (generation, reading)) in nodes.iter_mut().zip(before) {
-            let written = node.tables.database.written();
+            let written = node.tables.database().written();
             assert!(!written.borrow().outdates(&reading, generation), "it is not committed");
             assert_eq!(commit(node, &ran), None);
             let written = written.borrow().clone();
@@ -105,9 +105,9 @@ fn workflow_is_watched_before_the_node_has_a_table_for_it() {
 #[test]
 fn restore_and_new_version_outdate_every_query() {
     let [mut node, other] = shop();
-    let (written, reading) = (node.tables.database.written(), Reading::default());
+    let (written, reading) = (node.tables.database().written(), Reading::default());
     let generation = written.borrow().generation;
-    node.restore(&bytes(other.tables.snapshot())).unwrap();
+    node.restore(&bytes(other.tables.storage.snapshot())).unwrap();
     assert!(written.borrow().outdates(&reading, generation));
     let generation = written.borrow().generation;
     node.tables.serve(declaration(&[SHOP])).unwrap();
@@ -152,7 +152,7 @@ fn names_that_a_program_makes_up_share_one_queue_beyond_a_limit() {
     let ran = run(&mut node, &[timers.chain([json!({"effect": "mail"})]).collect()]);
     commit(&mut node, &ran);
     // Each call waits for a moment, until the queues are counted.
-    let mut counts = (0..200).map(|_| Arc::clone(&node.tables.database).functions(true).functions);
+    let mut counts = (0..200).map(|_| Arc::clone(node.tables.database()).functions(true).functions);
     let all = counts.find(|all| all.iter().any(|it| it.queue.is_some())).unwrap();
     let queues = || all.iter().filter(|it| it.kind == Kind::Timer).filter_map(|it| it.queue);
     assert_eq!((queues().count(), queues().map(|it| it.waiting).sum::<u64>()), (251, 300));

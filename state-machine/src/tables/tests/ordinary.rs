@@ -296,7 +296,7 @@ fn index_and_generated_column_can_use_dates_but_never_the_clock() {
     assert_eq!(pair.run(&["INSERT INTO d VALUES (1, datetime('now'), json_object('at', date('now'))) RETURNING day"]), r#"[["2026-01-01"]]"#);
     let plan = "EXPLAIN QUERY PLAN SELECT 1 FROM d WHERE strftime('%Y-%m', at) = '2026-01' AND date(at) > '2000'";
     assert!(pair.run(&[plan]).contains("months"));
-    let snapshot = bytes(pair.leader.tables.snapshot());
+    let snapshot = bytes(pair.leader.tables.storage.snapshot());
     for node in [&mut pair.leader, &mut pair.copy] {
         node.restore(&snapshot).unwrap();
     }
@@ -351,7 +351,7 @@ fn snapshot_and_comparison_take_a_schema_with_the_new_functions() {
         r#""9.99,20.5,100""#
     );
     let mut new = copy();
-    new.restore(&bytes(pair.leader.tables.snapshot())).unwrap();
+    new.restore(&bytes(pair.leader.tables.storage.snapshot())).unwrap();
     assert_eq!(new.checksum(), pair.leader.checksum());
 }
 
@@ -385,8 +385,8 @@ fn search_that_does_not_fit_its_content_is_an_error_of_the_statement() {
         pair.leader.query(&call(json!(["SELECT v FROM words('ghost')"]))).contains("'rebuild'")
     );
     pair.run(&["INSERT INTO words (words, rowid, v) VALUES ('delete', 9, 'other')"]);
-    copy().restore(&bytes(pair.leader.tables.snapshot())).unwrap();
-    pair.leader.tables.check().unwrap();
+    copy().restore(&bytes(pair.leader.tables.storage.snapshot())).unwrap();
+    pair.leader.tables.storage.check().unwrap();
     assert_eq!(
         pair.run(&["INSERT INTO words (words) VALUES ('rebuild')", "SELECT v FROM words('ghost')"]),
         "[]"
@@ -541,7 +541,7 @@ fn restored_search_has_the_same_ranks() {
         ));
         pair.run(&[]);
         let (mut restored, ranks) = (copy(), "SELECT rowid, rank FROM s('milk')");
-        restored.restore(&bytes(pair.leader.tables.snapshot())).unwrap();
+        restored.restore(&bytes(pair.leader.tables.storage.snapshot())).unwrap();
         assert_eq!(read(&restored, ranks), read(&pair.leader, ranks), "{options}: {more}");
     }
 }
@@ -592,7 +592,7 @@ proptest! {
             let ranks = "SELECT rowid, rank FROM notes('a1 OR c2')";
             prop_assert_eq!(read(&pair.leader, ranks), read(&pair.copy, ranks));
         }
-        copy().restore(&bytes(pair.copy.tables.snapshot())).unwrap();
+        copy().restore(&bytes(pair.copy.tables.storage.snapshot())).unwrap();
     }
 
     #[test]

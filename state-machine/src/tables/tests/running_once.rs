@@ -33,7 +33,7 @@ fn run_with(node: &mut Node, given_up: &[Setback], commands: &[String]) -> Ran {
         free_bytes: Some(0),
         elapsed: &Duration::default,
     };
-    run_once(&mut node.tables, terms, &entries).unwrap().0
+    node.tables.run_once(terms, &entries).unwrap().0
 }
 
 pub(super) fn run(node: &mut Node, commands: &[Value]) -> Ran {
@@ -59,7 +59,7 @@ fn commit_with(node: &mut Node, ran: &Ran, may_differ: bool) -> Option<u64> {
         level: RESULTS_LEVEL.into(),
         writes: writes.collect(),
     };
-    repeat(&mut node.tables, &repetition).unwrap().differs_at
+    node.tables.repeat(&repetition).unwrap().differs_at
 }
 
 pub(super) fn commit_on_all(nodes: [&mut Node; 2], ran: &Ran) {
@@ -185,8 +185,8 @@ fn copy_that_gets_another_outcome_applies_nothing() {
     assert_eq!(commit(&mut copy, &ran), Some(3));
     assert_eq!((rows(&copy), copy.tables.applied().index), ("9".to_owned(), 1));
 
-    copy.tables.aside.take().unwrap().join().unwrap();
-    let kept = Connection::open(copy.directory.path().join(copies::DIFFERED)).unwrap();
+    copy.tables.storage.aside.take().unwrap().join().unwrap();
+    let kept = Connection::open(copy.directory.path().join("differed.sqlite")).unwrap();
     assert_eq!(kept.query_one("SELECT v FROM t", [], |row| row.get(0)), Ok(9));
 }
 
@@ -284,7 +284,7 @@ fn caught_error_of_a_statement_whose_table_is_gone_is_the_same_on_a_new_copy() {
             free_bytes: None,
             elapsed: &Duration::default,
         };
-        let ran = run_once(&mut leader.tables, terms, &entry).unwrap().0;
+        let ran = leader.tables.run_once(terms, &entry).unwrap().0;
         copy.tables.sql.db.flush_prepared_statement_cache();
         commit_on_all([&mut leader, &mut copy], &ran);
     }
@@ -297,7 +297,7 @@ fn snapshot_need_not_fit_the_migrations_that_the_log_will_bring() {
     let ran = run(&mut old, &[json!([insert(1), insert(-1)])]);
     commit(&mut old, &ran);
     new.tables.serve(declaration(&[SCHEMA, "CREATE UNIQUE INDEX one ON t (abs(v))"])).unwrap();
-    new.restore(&bytes(old.tables.snapshot())).unwrap();
+    new.restore(&bytes(old.tables.storage.snapshot())).unwrap();
     assert_eq!(rows(&new), "1 -1");
 }
 

@@ -4,10 +4,9 @@
 use rusqlite::functions::FunctionFlags;
 use rusqlite::{Error, ffi};
 
-use super::super::guard::Mode;
-use super::super::schedules::Schedule;
-use super::super::sql::Failure;
 use super::*;
+use crate::tables::schema::schedules::Schedule;
+use crate::tables::sql::{Failure, Mode};
 
 const COUNT: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n";
 

@@ -3,6 +3,7 @@
 use std::sync::mpsc;
 
 use super::*;
+use crate::mutex::locked;
 
 /// Bytes that this thread has written.
 fn written_bytes() -> u64 {
@@ -14,9 +15,9 @@ fn written_bytes() -> u64 {
 #[test]
 fn no_command_waits_for_the_pages_that_a_long_read_has_held_back() {
     let mut node = Node::new();
-    node.tables.checkpoint_beside_commands().unwrap();
+    node.tables.tend().unwrap();
     node.run(json!(["INSERT INTO t VALUES (1, 0)"]));
-    let reading = node.tables.comparable();
+    let reading = node.tables.storage.comparable();
     for _ in 0..32 {
         node.run(json!(["INSERT INTO t (v) VALUES (randomblob(500000))"]));
     }
@@ -42,7 +43,7 @@ fn no_command_waits_for_the_pages_that_a_long_read_has_held_back() {
 fn another_thread_makes_the_commands_durable() {
     let mut node = Node::new();
     node.run(json!([]));
-    let snapshot = bytes(node.tables.snapshot());
+    let snapshot = bytes(node.tables.storage.snapshot());
     for _ in 0..100 {
         node.run(json!(["INSERT INTO t (v) VALUES (random())"]));
         let before = written_bytes();
@@ -64,11 +65,11 @@ fn another_thread_makes_the_commands_durable() {
 fn failed_sync_is_reported_and_no_later_one_counts() {
     let mut node = Node::new();
     node.run(json!([]));
-    let wal = Arc::clone(&node.tables.syncer.wal);
+    let wal = Arc::clone(&node.tables.storage.syncer.wal);
     let sound = std::mem::replace(&mut *locked(&wal.file), File::open("/dev/null").unwrap());
     drop(node.tables.begin_sync());
     let began = Instant::now();
-    while node.tables.check().is_ok() {
+    while node.tables.storage.check().is_ok() {
         assert!(began.elapsed() < Duration::from_mins(1), "the failure is not reported");
         std::thread::yield_now();
     }
@@ -102,18 +103,18 @@ fn hold_query(node: &Node) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
 #[test]
 fn queries_leave_a_gap_for_a_long_wal_unless_a_copy_holds_it() {
     let mut node = Node::new();
-    node.tables.checkpoint_beside_commands().unwrap();
+    node.tables.tend().unwrap();
     node.run(json!(["INSERT INTO t VALUES (1, 0)"]));
-    let (copying, mut query) = (node.tables.comparable(), hold_query(&node));
+    let (copying, mut query) = (node.tables.storage.comparable(), hold_query(&node));
     query.0.recv().unwrap();
-    while node.wal_pages() <= checkpoints::MAX_WAL_PAGES {
+    while node.wal_pages() <= reads::wal::MAX_WAL_PAGES {
         node.run(json!(["INSERT INTO t (v) VALUES (randomblob(500000))"]));
     }
     hold_query(&node).0.recv_timeout(Duration::from_mins(1)).expect("it runs beside the first");
     drop(copying);
     // From now on, each query ends when the next one has begun, or has waited for many commands.
     let began = Instant::now();
-    while node.wal_pages() > checkpoints::MAX_WAL_PAGES {
+    while node.wal_pages() > reads::wal::MAX_WAL_PAGES {
         let (next, mut earlier) = (hold_query(&node), Some(query));
         for commands in 0.. {
             node.run(json!(["UPDATE t SET v = v + 1 WHERE id = 1"]));
@@ -133,9 +134,9 @@ fn restore_leaves_no_second_copy_in_the_wal() {
     for _ in 0..20 {
         node.run(json!(["INSERT INTO t (v) VALUES (randomblob(500000))"]));
     }
-    node.tables.snapshot().read_to_end(&mut snapshot).unwrap();
+    node.tables.storage.snapshot().read_to_end(&mut snapshot).unwrap();
     let mut empty = Node::new();
-    empty.tables.checkpoint_beside_commands().unwrap();
+    empty.tables.tend().unwrap();
     empty.restore(&snapshot).unwrap();
     assert!(empty.wal_pages() < 10);
 }

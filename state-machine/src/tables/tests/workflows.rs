@@ -60,7 +60,7 @@ fn run_entry(node: &mut Node, rules: &dyn Rules, mut entry: Entry) -> Ran {
         free_bytes: None,
         elapsed: &Duration::default,
     };
-    run_once(&mut node.tables, terms, &[entry]).unwrap().0
+    node.tables.run_once(terms, &[entry]).unwrap().0
 }
 
 fn start(id: &str, waits: &[Value]) -> Value {
@@ -164,7 +164,7 @@ fn effect_of_a_timer_has_the_same_id_after_a_restore_and_that_of_another_custome
     let tables = Tables::open(directory.path(), 8 << 96, Duration::from_mins(1)).unwrap();
     let mut new = Node { tables, time_ms: NOON_MS + 1, directory };
     new.tables.serve(declaration(&[SCHEMA])).unwrap();
-    new.restore(&bytes(old.tables.snapshot())).unwrap();
+    new.restore(&bytes(old.tables.storage.snapshot())).unwrap();
     new.run(json!([{"cancel": "1-0"}]));
     let [old, new] = [old, new].map(|mut node| {
         for _ in 0..2 {
@@ -256,8 +256,7 @@ fn id_of_an_effect_counts_only_the_equal_steps_before_it() {
         node.run(json!([start("a", &[before, vec![charge.clone()]].concat())]));
         // The arguments of these workflows differ, and so would their causes.
         node.tables.sql.db.execute_batch("UPDATE outrigger_workflows SET cause = 'c'").unwrap();
-        let workflow =
-            crate::tables::workflows::Workflow::running(&node.tables.sql, "a").unwrap().unwrap();
+        let workflow = work::workflows::Workflow::running(&node.tables.sql, "a").unwrap().unwrap();
         let last = workflow.next_number() - 1;
         [last, last + 1].map(|number| {
             workflow.cause_of(number, &[], "charge", &to_raw_value(&json!({})).unwrap())

@@ -1,0 +1,440 @@
+//! What one entry does: its due timers fire, and then its event or its command runs. After each of these, the workflows
+//! that it has woken go on.
+//!
+//! Each call of the program is a *run*, in a savepoint. No result may tell where a batch begins, so
+//! deferred keys are checked after each run. A [`Manner`] says what becomes of a run that fails.
+
+mod operations;
+mod wake;
+
+use protocol::client::NO_ROOM;
+use protocol::internal::edits::Edit;
+use protocol::internal::{EDITIONS_LEVEL, NOT_APPLIED, WORKFLOWS_LEVEL};
+use protocol::level::{Level, SOUND_TABLES};
+use protocol::machine::failure::{RAISED, at_entries, one_line};
+use protocol::machine::tables::{Invocation, Refusal, SQL_QUERY};
+use protocol::machine::timers::Work;
+use serde_json::json;
+use serde_json::value::{RawValue, to_raw_value};
+use xxhash_rust::xxh3::Xxh3;
+
+use self::wake::Budget;
+use super::Tables;
+use crate::machine::{Agenda, CommandResult, Entry, EntryKind, Event, Position};
+use crate::mishaps::FAILURES_PER_ENTRY;
+use crate::tables::schema::{editions, schedules};
+use crate::tables::sql::{CONSTRAINT, Failure, Journal, Secret, Sql};
+use crate::tables::work::edits::{self, Script};
+use crate::tables::work::workflows::{self, Agent};
+use crate::tables::work::{
+    self, Answers, End, Followers, Kind, OneRequest, Ran, Rules, Run, Task, is_mistake, keys,
+};
+
+/// It must be the same on all nodes.
+const TIMERS_PER_ENTRY: usize = 1000;
+
+/// What differs between a leader that runs an entry for all, and a copy that runs it for itself.
+/// `place` is the number of a run in its entry.
+pub(super) trait Manner {
+    /// Why the entry has no result.
+    type Stop: From<rusqlite::Error>;
+
+    /// Returns how a run ends for which the program must not be called.
+    fn known_end(&mut self, tables: &Tables, run: &Run<'_>, place: u64) -> Option<End>;
+
+    fn begin_run(&mut self, sql: &Sql);
+
+    /// Decides whether a run has a result.
+    fn judge(
+        &mut self,
+        tables: &mut Tables,
+        run: &Run<'_>,
+        place: u64,
+        ran: Ran,
+    ) -> Result<End, Self::Stop>;
+
+    /// Undoes a run that has no value, and ends its savepoint. SQLite may have ended the whole transaction.
+    fn undo_run(
+        &mut self,
+        sql: &Sql,
+        run: &Run<'_>,
+        place: u64,
+        end: &End,
+    ) -> Result<(), Self::Stop>;
+
+    /// Whether the entry has time and room for a further timer.
+    fn may_fire_more(&self, _tables: &Tables) -> bool {
+        true
+    }
+
+    /// The work at this position has failed, and is kept.
+    fn note_failed(
+        &mut self,
+        tables: &mut Tables,
+        at: Position,
+        work: Work,
+    ) -> rusqlite::Result<()>;
+
+    fn note_refused(&mut self, tables: &mut Tables, work: Work);
+}
+
+/// What the entries of a batch have done to the agenda.
+pub(super) struct Plans {
+    pub(super) wake_at_ms: Option<u64>,
+    /// Whether the timers or effects have changed.
+    pub(super) have_changed: bool,
+}
+
+impl Plans {
+    pub(super) fn of(agenda: &Agenda) -> Self {
+        Self { wake_at_ms: agenda.wake_at_ms, have_changed: false }
+    }
+}
+
+/// Whether this is a command or an event. Other entries change nothing.
+pub(super) fn needs_run(entry: &Entry) -> bool {
+    entry.header.kind == EntryKind::Command || !entry.command.is_empty()
+}
+
+/// The entry that is being applied.
+pub(super) struct Step<'a, M> {
+    tables: &'a mut Tables,
+    manner: &'a mut M,
+    plans: &'a mut Plans,
+    rules: &'a dyn Rules,
+    index: u64,
+    time_ms: u64,
+    /// Of the next run, and of the next timer or effect.
+    place: u64,
+    number: u64,
+    /// The workflows that can go on.
+    woken: Vec<String>,
+    budget: Budget,
+    writes: Xxh3,
+    /// Whether the node has refused its command for a backlog. Nothing else is refused for one.
+    is_overloaded: bool,
+    /// For a run that is undone in any case: the tables that it could have changed.
+    tried: Option<Vec<String>>,
+    /// Of the last run.
+    traceback: Option<String>,
+}
+
+impl<'a, M: Manner> Step<'a, M> {
+    pub(super) fn new(
+        tables: &'a mut Tables,
+        manner: &'a mut M,
+        plans: &'a mut Plans,
+        rules: &'a dyn Rules,
+        index: u64,
+        time_ms: u64,
+    ) -> Self {
+        let writes = Xxh3::new();
+        Self {
+            tables,
+            manner,
+            plans,
+            rules,
+            index,
+            time_ms,
+            place: 0,
+            number: 0,
+            woken: Vec::new(),
+            budget: Budget::default(),
+            writes,
+            is_overloaded: false,
+            tried: None,
+            traceback: None,
+        }
+    }
+
+    /// Returns the result, and a checksum of the writes.
+    pub(super) fn apply(mut self, entry: &Entry) -> Result<(CommandResult, u64), M::Stop> {
+        let edit = Edit::decode(&entry.command).filter(|_| entry.header.kind == EntryKind::Skip);
+        let event = entry.event();
+        if self.tables.level >= WORKFLOWS_LEVEL && !self.tables.sql.has_workflows() {
+            workflows::begin(&self.tables.sql, self.tables.cluster, self.tables.proofs.version)?;
+        }
+        if self.tables.level >= EDITIONS_LEVEL {
+            editions::follow(&self.tables.sql, self.tables.declaration.edition)?;
+        }
+        self.budget.is_for_replays = edit.is_none() && event == Some(Event::default());
+        if let Some(back_ms) = event.as_ref().and_then(|event| event.back_ms) {
+            work::set_back(&self.tables.sql, back_ms)?;
+            self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
+        }
+        self.fire_timers()?;
+        let caller = self.tables.callers.of(self.index).map(str::to_owned);
+        let caller = caller.as_deref();
+        let result = match (edit, &event) {
+            (Some(Edit::Sql { script, is_dry }), _) => {
+                self.tried = is_dry.then(Vec::new);
+                self.repair(&Script, &script, caller)
+            }
+            (Some(Edit::Workflow { id, action }), _) => self.operate_workflow(&id, &action),
+            (Some(Edit::Timer { id, fires }), _) => self.operate_timer(&id, fires),
+            (Some(edit), _) => self.edit(&edit, caller),
+            (None, Some(Event { sql: Some(statement), .. })) => {
+                self.repair(&OneRequest, statement, caller)
+            }
+            (None, Some(event)) => self.apply_event(event).map(|()| CommandResult::Skipped),
+            (None, None) => self.command(&entry.command, caller),
+        };
+        let result = result?;
+        self.wake_workflows()?;
+        Ok((result, self.writes.digest()))
+    }
+
+    fn agent(&mut self) -> Agent<'_> {
+        let (index, time_ms) = (self.index, self.time_ms);
+        Agent {
+            sql: &self.tables.sql,
+            index,
+            time_ms,
+            number: &mut self.number,
+            woken: &mut self.woken,
+        }
+    }
+
+    /// Returns a run of this entry, without a caller or work.
+    fn new_run<'r>(&self, kind: Kind, name: &'r str, args: &'r RawValue) -> Run<'r> {
+        // Nodes of lower levels name none.
+        let level: Option<Level> = Some(self.tables.level).filter(|it| *it >= SOUND_TABLES);
+        Run { level, ..Run::new(kind, name, args, (self.index, self.time_ms)) }
+    }
+
+    fn command(&mut self, command: &[u8], caller: Option<&str>) -> Result<CommandResult, M::Stop> {
+        let command = match Invocation::parse(command) {
+            Ok(command) => command,
+            Err(refusal) => return Ok(refusal.into_result()),
+        };
+        if let Some(result) = keys::earlier(&self.tables.sql, &command, caller, self.time_ms)? {
+            return Ok(result);
+        }
+        if !self.tables.declaration.commands.contains_key(command.name) {
+            return Ok(self.tables.declaration.unknown("command", command.name).into_result());
+        }
+        let run = Run { caller, ..self.new_run(Kind::Command, command.name, &command.args) };
+        let result = match self.run(&run)? {
+            End::Value(value) => CommandResult::Done(value),
+            End::Refused(refusal) => refusal.into_result(),
+            // No key keeps it, so that the same request works once the bug is fixed.
+            End::Raised(text) => {
+                return Ok(not_applied(&run, &format!("{RAISED}: {}", one_line(&text))));
+            }
+            // A full disk is no failure of the command, so it is refused as by the quota.
+            End::Failed(text) if text.starts_with(NO_ROOM) => {
+                return Ok(CommandResult::Refused(text.into()));
+            }
+            End::Failed(text) => return Ok(not_applied(&run, &one_line(&text))),
+        };
+        if !self.is_overloaded || self.tables.level < SOUND_TABLES {
+            keys::store(&self.tables.sql, &command, caller, self.time_ms, &result)?;
+        }
+        Ok(result)
+    }
+
+    /// Runs the SQL of an operator. No majority decides about an event, so it is like work.
+    fn repair(
+        &mut self,
+        rules: &'a dyn Rules,
+        statement: &str,
+        caller: Option<&str>,
+    ) -> Result<CommandResult, M::Stop> {
+        let args = to_raw_value(&json!({ "sql": statement })).expect("strings can be encoded");
+        let run = Run { caller, level: None, ..self.new_run(Kind::Timer, SQL_QUERY, &args) };
+        self.rules = rules;
+        Ok(match self.run(&run)? {
+            End::Value(rows) if let Some(tables) = &self.tried => {
+                let mut result: serde_json::Value =
+                    serde_json::from_slice(&rows).unwrap_or_default();
+                result["tables"] = json!(tables);
+                CommandResult::Done(result.to_string().into())
+            }
+            End::Value(rows) => CommandResult::Done(rows),
+            End::Refused(refusal) => refusal.into_result(),
+            End::Raised(error) | End::Failed(error) => {
+                Refusal::new("SqlError", error).into_result()
+            }
+        })
+    }
+
+    /// Runs an edit that needs neither the program nor a time limit.
+    fn edit(&mut self, edit: &Edit, caller: Option<&str>) -> Result<CommandResult, M::Stop> {
+        let args = to_raw_value(&json!({})).expect("it is empty");
+        let (run, place) = (self.new_run(Kind::Timer, SQL_QUERY, &args), self.place);
+        let refusal = |why| Refusal::new("SqlError", why);
+        if let Some(End::Failed(why)) = self.manner.known_end(self.tables, &run, place) {
+            return Ok(refusal(why).into_result());
+        }
+        let sql = &self.tables.sql;
+        sql.order("SAVEPOINT run")?;
+        self.manner.begin_run(sql);
+        sql.guard().enter((self.index, self.time_ms), caller, Some(Secret::default()));
+        let refusal = match edits::execute(sql, edit, false) {
+            Ok(result) => {
+                let tables = edits::tables_of(sql, edit)?;
+                if let Some(journal) = sql.journal.borrow_mut().as_mut() {
+                    journal.note_edit(edit, &result, &sql.guard(), tables);
+                }
+                sql.order("RELEASE run")?;
+                return Ok(CommandResult::Done(result.into()));
+            }
+            Err(Failure::Machine(error)) => return Err(error.into()),
+            Err(Failure::Rejected { detail, .. }) => refusal(detail),
+            Err(Failure::TimeIsOver) => refusal("it was interrupted".to_owned()),
+        };
+        self.manner.undo_run(sql, &run, place, &End::Refused(refusal.clone()))?;
+        Ok(refusal.into_result())
+    }
+
+    fn fire_timers(&mut self) -> Result<(), M::Stop> {
+        if self.plans.wake_at_ms.is_none_or(|at_ms| at_ms > self.time_ms) {
+            return Ok(());
+        }
+        let (mut fired, mut failures) = (0, 0);
+        while fired < TIMERS_PER_ENTRY
+            && failures < FAILURES_PER_ENTRY
+            && (fired == 0 || self.manner.may_fire_more(self.tables))
+            && let Some(timer) =
+                work::take_due(&self.tables.sql, self.index, self.time_ms, self.budget.takes_any())?
+        {
+            let rule = self.tables.declaration.schedules.get(&timer.name).map(|it| &it.rule);
+            // An earlier version can have planned it.
+            if timer.rule.is_none() || timer.rule.as_ref() == rule {
+                failures += usize::from(self.run_task(timer)?) + self.wake_workflows()?;
+            }
+            fired += 1;
+        }
+        workflows::delete_ended(&self.tables.sql, self.time_ms)?;
+        self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
+        Ok(())
+    }
+
+    fn apply_event(&mut self, event: &Event) -> Result<(), M::Stop> {
+        self.tables.mishaps.note_event(self.index, event);
+        let (sql, at) =
+            (&self.tables.sql, |id: &Option<String>| id.as_deref().and_then(Position::of));
+        let task = if let Some(at) = at(&event.effect) {
+            self.plans.have_changed = true;
+            let Followers { outcome, step } = work::end_effect(sql, at, event)?;
+            if let Some((id, Some(step))) = step {
+                self.agent().end_effect(&id, step, event)?;
+            }
+            outcome
+        } else if let Some(at) = at(&event.fire) {
+            let timer = work::take(sql, at, false)?;
+            self.plans.wake_at_ms = work::next_due(sql)?;
+            timer
+        } else if let Some(at) = at(&event.retry) {
+            work::take(sql, at, true)?
+        } else if let Some(at) = at(&event.failed) {
+            work::set_error(sql, at, event.reason.as_deref()).map(|()| None)?
+        } else if let Some(plan) = &event.plan {
+            let at = Position(self.index, self.number);
+            schedules::follow(sql, &self.tables.declaration.schedules, plan, at, self.time_ms)?;
+            self.plans.wake_at_ms = work::next_due(sql)?;
+            None
+        } else if let Some(at) = at(&event.drop) {
+            // Nothing would wake such a workflow any more.
+            if let Some((id, _)) = work::take(sql, at, true)?.and_then(|it| it.workflow) {
+                self.agent().park(&id)?;
+            }
+            None
+        } else {
+            None
+        };
+        task.map(|task| self.run_task(task)).transpose().map(drop)
+    }
+
+    /// Returns whether it has failed, and is kept.
+    fn run_task(&mut self, mut task: Task) -> Result<bool, M::Stop> {
+        if task.workflow.is_some() {
+            return self.wake_by_task(task);
+        }
+        let (cluster, index, time_ms) = (self.tables.cluster, self.index, self.time_ms);
+        let cause = task.find_cause(&self.tables.sql, time_ms)?;
+        let outcome = task.after.as_ref().map(|(_, outcome)| &**outcome);
+        // The program knows an effect by the id for its receiver.
+        let id =
+            task.cause.clone().filter(|_| outcome.is_some()).unwrap_or_else(|| task.id(cluster));
+        let kind = if outcome.is_some() { Kind::Outcome } else { Kind::Timer };
+        let run = Run {
+            work: Some(&id),
+            outcome,
+            cause: cause.as_deref(),
+            ..self.new_run(kind, &task.name, &task.args)
+        };
+        let error = match self.run(&run)? {
+            End::Value(_) => return Ok(false),
+            // For a client, it is a result. But here nobody would learn that something is left undone.
+            End::Refused(it) if is_mistake(&it) => format!("{}: {}", it.error, it.detail),
+            End::Refused(Refusal { detail, .. }) => {
+                let work = task.describe(cluster, index, time_ms, Some(detail));
+                self.manner.note_refused(self.tables, work);
+                return Ok(false);
+            }
+            End::Raised(error) | End::Failed(error) => error,
+        };
+        self.keep_failed(task, error).map(|()| true)
+    }
+
+    fn keep_failed(&mut self, mut task: Task, error: String) -> Result<(), M::Stop> {
+        let (cluster, index, time_ms) = (self.tables.cluster, self.index, self.time_ms);
+        task.keep(&self.tables.sql, index, time_ms)?;
+        self.writes.update(task.id(cluster).as_bytes());
+        let work = task.describe(cluster, index, time_ms, Some(error));
+        tracing::warn!(index, "{}", kept(&work));
+        Ok(self.manner.note_failed(self.tables, task.at, work)?)
+    }
+
+    /// Calls the program. Unless that ends with a value, nothing has changed.
+    fn run(&mut self, run: &Run<'_>) -> Result<End, M::Stop> {
+        let place = self.place;
+        (self.place, self.traceback) = (place + 1, None);
+        if let Some(end) = self.manner.known_end(self.tables, run, place) {
+            return Ok(end);
+        }
+        let Tables { sql, cluster, limit, storage, .. } = &*self.tables;
+        sql.order("SAVEPOINT run")?;
+        self.manner.begin_run(sql);
+        let mut answers = Answers::new(sql, run, *cluster, *limit);
+        answers.number = self.number;
+        let ran = match answers.run(self.rules, place)? {
+            Ran::Ended(End::Value(_)) if sql.has_broken_key()? => {
+                Ran::Ended(End::Refused(Refusal::new(CONSTRAINT, "FOREIGN KEY constraint failed")))
+            }
+            ran @ (Ran::Ended(_) | Ran::Slow | Ran::Broken(_)) => ran,
+        };
+        answers.count(&storage.database.numbers, &ran);
+        self.traceback = run.traceback().map(str::to_owned);
+        let Answers { number, mut woken, writes, has_planned, is_overloaded, .. } = answers;
+        self.is_overloaded = is_overloaded;
+        let end = self.manner.judge(self.tables, run, place, ran)?;
+        let sql = &self.tables.sql;
+        if let Some(tables) = &mut self.tried {
+            tables.extend(sql.journal.borrow().iter().flat_map(Journal::tables_of_run));
+        }
+        if !matches!(end, End::Value(_)) || self.tried.is_some() {
+            return self.manner.undo_run(sql, run, place, &end).map(|()| end);
+        }
+        self.number = number;
+        self.woken.append(&mut woken);
+        self.writes.update(&writes.digest().to_le_bytes());
+        if has_planned {
+            *self.plans = Plans { wake_at_ms: work::next_due(sql)?, have_changed: true };
+        }
+        sql.order("RELEASE run")?;
+        Ok(end)
+    }
+}
+
+/// Returns what operators are told about work that has failed.
+pub(super) fn kept(work: &Work) -> String {
+    one_line(&format!("{} has failed and is kept: {}", work.name(), work.error_text()))
+}
+
+/// It is no [`Refusal`]. Released clients tell by that whether the program has meant it.
+fn not_applied(run: &Run<'_>, reason: &str) -> CommandResult {
+    let reason = at_entries(&reason, Some(&(run.index..=run.index)));
+    CommandResult::Refused(format!("{NOT_APPLIED}{reason}").into())
+}

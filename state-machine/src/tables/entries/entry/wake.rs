@@ -1,0 +1,257 @@
+//! Lets workflows go on: replays a function, begins the steps that it asks for, and repeats that until the workflow waits.
+//!
+//! The command of a step is a run of its own, between two replays. So it has a savepoint, a time limit and a second try
+//! like any timer, and a step that fails leaves the earlier steps as they are.
+//!
+//! A replay costs time by the bytes of its journal, and commands wait meanwhile. So a long journal is left to an entry that only
+//! wakes the tables. `raft` writes one of these at a time, so a command waits for one such replay, however many are due.
+
+use protocol::internal::functions;
+use protocol::machine::tables::Refusal;
+use serde_json::value::RawValue;
+
+use super::{Manner, Plans, Step};
+use crate::tables::work::numbers::Ending;
+use crate::tables::work::workflows::{self, Next, Outcome, Refused, Unfit, Workflow};
+use crate::tables::work::{self, End, Kind, Run, Sizes, Task};
+
+/// Most replays for one command, event or timer. The others wait for a later entry, so that commands get their turn.
+const REPLAYS: usize = 32;
+/// Most bytes of journals that one entry reads (1 MiB). An entry that only wakes the tables may pass this with its last journal.
+const REPLAYED_BYTES: usize = 1 << 20;
+/// The results of its last wait can take a journal past its limit. It may then still end, or begin again, unless it has more than this (72 MiB).
+const MAX_READ_BYTES: usize = 72 << 20;
+
+/// What an entry may still spend on replays.
+#[derive(Default)]
+pub(super) struct Budget {
+    /// Whether it only wakes the tables, or an operator waits to hear what a workflow does.
+    pub(super) is_for_replays: bool,
+    spent_bytes: usize,
+}
+
+impl Budget {
+    /// Whether it has room for a journal of any size.
+    pub(super) fn takes_any(&self) -> bool {
+        self.is_for_replays && self.spent_bytes < REPLAYED_BYTES
+    }
+
+    fn has_room(&self, bytes: usize) -> bool {
+        self.takes_any() || self.spent_bytes + bytes <= REPLAYED_BYTES
+    }
+
+    fn spend(&mut self, bytes: usize) -> bool {
+        let has_room = self.has_room(bytes);
+        self.spent_bytes += if has_room { bytes } else { 0 };
+        has_room
+    }
+}
+
+/// Why a workflow does not go on.
+enum Halt {
+    Waits,
+    /// It could go on, but not in this entry.
+    Later,
+    Fails(String),
+}
+
+impl<M: Manner> Step<'_, M> {
+    /// Lets all workflows go on that were woken. Returns how many have failed.
+    pub(super) fn wake_workflows(&mut self) -> Result<usize, M::Stop> {
+        let (mut replays, mut failures) = (REPLAYS, 0);
+        while !self.woken.is_empty() {
+            for id in std::mem::take(&mut self.woken) {
+                failures += usize::from(self.wake(&id, None, &mut replays)?);
+                // A run that hangs begins the entry again, twice, so many of them would hold up all commands for minutes.
+                if failures > 0 {
+                    replays = 0;
+                }
+            }
+        }
+        Ok(failures)
+    }
+
+    /// Runs a timer of a workflow, or its failed work. Returns whether the workflow has failed.
+    pub(super) fn wake_by_task(&mut self, task: Task) -> Result<bool, M::Stop> {
+        match task.workflow.clone() {
+            Some((id, Some(step))) => {
+                self.agent().end_time(&id, step).map(|()| false).map_err(Into::into)
+            }
+            Some((id, None)) if task.has_failed() => self.retry(&id, Some(task)),
+            Some((id, None)) => self.wake(&id, Some(task), &mut { REPLAYS }),
+            None => Ok(false),
+        }
+    }
+
+    /// Lets a halted workflow go on. No proof has looked at it, so it is replayed even if it still waits.
+    pub(super) fn retry(&mut self, id: &str, task: Option<Task>) -> Result<bool, M::Stop> {
+        self.agent().resume(id)?;
+        // A long journal that does not fit fails when its wait ends.
+        if workflows::weigh(&self.tables.sql, id)?
+            .is_some_and(|(_, bytes)| bytes <= MAX_READ_BYTES && self.budget.has_room(bytes))
+            && let Some(workflow) =
+                Workflow::running(&self.tables.sql, id)?.filter(|it| it.open_wait().is_some())
+            && let Err(unfit) = workflow.judge(self.replay(&workflow)?)
+        {
+            return self.fail(id, &workflow.name, task, unfit.to_string()).map(|()| true);
+        }
+        self.wake(id, task, &mut { REPLAYS })
+    }
+
+    /// `task` is kept if there is one, so that failed work keeps its id.
+    fn fail(
+        &mut self,
+        id: &str,
+        name: &str,
+        task: Option<Task>,
+        error: String,
+    ) -> Result<(), M::Stop> {
+        self.agent().fail(id, &error)?;
+        self.count_end(name, Ending::Failed(&error, self.traceback.as_deref()));
+        let task =
+            task.unwrap_or_else(|| Task::of_workflow(self.agent().next_position(), name, id));
+        self.keep_failed(task, error)
+    }
+
+    /// The replay itself is counted already.
+    fn count_end(&self, name: &str, ending: Ending<'_>) {
+        self.tables.database().numbers.note(functions::Kind::Workflow, name, None, ending);
+    }
+
+    /// Returns whether it has failed.
+    fn wake(&mut self, id: &str, task: Option<Task>, replays: &mut usize) -> Result<bool, M::Stop> {
+        let mut name = None;
+        let halt = loop {
+            let Some((its_name, bytes)) = workflows::weigh(&self.tables.sql, id)? else {
+                break Halt::Waits;
+            };
+            if name.replace(its_name).is_none() {
+                self.agent().note_move(id)?;
+            }
+            if bytes > MAX_READ_BYTES {
+                break Halt::Fails(Unfit::TooLong(Sizes::of(&self.tables.sql).journal).to_string());
+            }
+            if !self.budget.spend(bytes) {
+                break Halt::Later;
+            }
+            let Some(workflow) = Workflow::running(&self.tables.sql, id)? else {
+                break Halt::Waits;
+            };
+            let known = self.woken.len();
+            let halt = self.advance(&workflow, replays)?;
+            // This loop looks at its own workflow again.
+            self.woken.extract_if(known.., |it| it == id).for_each(drop);
+            if let Some(halt) = halt {
+                break halt;
+            }
+        };
+        let (name, has_failed) = (name.unwrap_or_default(), matches!(halt, Halt::Fails(_)));
+        match halt {
+            Halt::Waits => {}
+            Halt::Later => self.agent().wake_later(id, &name)?,
+            Halt::Fails(error) => self.fail(id, &name, task, error)?,
+        }
+        *self.plans = Plans { wake_at_ms: work::next_due(&self.tables.sql)?, have_changed: true };
+        Ok(has_failed)
+    }
+
+    /// Does the next thing that a workflow can do.
+    fn advance(
+        &mut self,
+        workflow: &Workflow,
+        replays: &mut usize,
+    ) -> Result<Option<Halt>, M::Stop> {
+        let id = &workflow.id;
+        if let Some(wait) = workflow.open_wait() {
+            if workflow.must_cancel_open_wait() {
+                return Ok(self.agent().withdraw_for_cancellation(id).map(|()| None)?);
+            }
+            let mut calls =
+                wait.open_calls().take(if wait.first { 1 } else { usize::MAX }).peekable();
+            let halt = calls.peek().is_none().then_some(Halt::Waits);
+            for step in calls {
+                if !self.manner.may_fire_more(self.tables) {
+                    return Ok(Some(Halt::Later));
+                }
+                match self.call(workflow, step.number, &step.name, &step.args)? {
+                    Ok(outcome) => self.agent().end_step(id, step.number, outcome)?,
+                    Err(halt) => return Ok(Some(halt)),
+                }
+            }
+            return Ok(halt);
+        }
+        if *replays == 0 || !self.manner.may_fire_more(self.tables) {
+            return Ok(Some(Halt::Later));
+        }
+        *replays -= 1;
+        let (number, keep_ms) =
+            (workflow.next_number(), workflows::keep_ms(&self.tables.declaration, &workflow.name));
+        let (next, changes) = match workflow.judge(self.replay(workflow)?) {
+            Ok(replayed) => replayed,
+            Err(unfit) => return Ok(Some(Halt::Fails(unfit.to_string()))),
+        };
+        self.agent().note_changes(workflow, &changes)?;
+        match next {
+            Next::Waits => return Ok(Some(Halt::Waits)),
+            Next::Ends(outcome) => {
+                if outcome.is_err() {
+                    self.count_end(&workflow.name, Ending::Refused);
+                }
+                self.agent().finish(workflow, outcome, keep_ms)?;
+            }
+            Next::Again(args) => self.agent().begin_again(workflow, &args)?,
+            // A command that fails is not in the journal, so that the next version may call another one.
+            Next::Wait(ref wait)
+                if let Some(call) = wait.only_call().filter(|_| !workflow.must_cancel(wait)) =>
+            {
+                match self.call(workflow, number, &call.name, call.args())? {
+                    Ok(outcome) => self.agent().add_call(workflow, (wait, call), &outcome)?,
+                    Err(halt) => return Ok(Some(halt)),
+                }
+            }
+            Next::Wait(wait) => {
+                let known = self.woken.len();
+                self.agent().begin_wait(workflow, &wait)?;
+                // That saves reading the journal again.
+                if !wait.has_call() && !self.woken[known..].contains(id) {
+                    return Ok(Some(Halt::Waits));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) fn replay(&mut self, workflow: &Workflow) -> Result<End, M::Stop> {
+        let work = format!("{}, before step {}", workflow.id, workflow.next_number());
+        let run = self.new_run(Kind::Workflow, &workflow.name, &workflow.args);
+        self.run(&Run { work: Some(&work), workflow: Some(workflow), ..run })
+    }
+
+    /// Runs the command of a step. The workflow sees its refusal, but not its exception.
+    fn call(
+        &mut self,
+        workflow: &Workflow,
+        number: u32,
+        name: &str,
+        args: &RawValue,
+    ) -> Result<Result<Outcome, Halt>, M::Stop> {
+        let (work, cause) =
+            (format!("{}, step {number}", workflow.id), workflow.cause_of(number, &[], name, args));
+        let run = Run {
+            work: Some(&work),
+            cause: Some(&cause),
+            without_edition: workflow.edition.is_none(),
+            ..self.new_run(Kind::Step, name, args)
+        };
+        let fails = |error| Halt::Fails(format!("step {number}, the call of {name}: {error}"));
+        Ok(match self.run(&run)? {
+            End::Value(value) => Ok(Ok(String::from_utf8_lossy(&value).into_owned())),
+            End::Refused(Refusal { error: kind, detail, .. }) => {
+                let data = run.remarks.into_inner().and_then(|it| it.refusal_data);
+                let refused = Refused { kind, detail, data }.checked(Sizes::of(&self.tables.sql));
+                refused.map(Err).map_err(|unfit| fails(unfit.to_string()))
+            }
+            End::Raised(error) | End::Failed(error) => Err(fails(error)),
+        })
+    }
+}

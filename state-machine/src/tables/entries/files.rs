@@ -1,0 +1,165 @@
+//! Syncs the tables, and lets them go on in another file: after a restore, a purge or a conversion.
+
+use std::io;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use protocol::{internal::RESULTS_LEVEL, level::Level};
+use rusqlite::Connection;
+
+use super::Tables;
+use crate::files::sync_directory;
+use crate::machine::{LogId, MachineError, RestoreFailure};
+use crate::tables::schema::{editions, migrations};
+use crate::tables::sql::{Sql, failure};
+use crate::tables::storage::{OPENING, file::store_position};
+use crate::tables::work;
+
+impl Tables {
+    fn load(&mut self) -> rusqlite::Result<()> {
+        let position = "SELECT term, entry, time_ms FROM outrigger_position";
+        let (term, index, time_ms) =
+            self.sql.own(position)?.query_one([], |row| <(i64, i64, i64)>::try_from(row))?;
+        self.applied = LogId { term: term.cast_unsigned(), index: index.cast_unsigned() };
+        self.time_ms = time_ms.cast_unsigned();
+        self.storage.is_purged = false;
+        // Until a batch names its level, only checksums prove that the cluster has the new rules.
+        self.database().has_old_rules.store(!self.storage.has_checksums(), Ordering::Relaxed);
+        self.sql.note_schema()?;
+        self.database().note_schema();
+        self.agenda.wake_at_ms = work::next_due(&self.sql)?;
+        self.agenda.effects = work::count_effects(&self.sql)?;
+        self.proofs.look(&self.sql)
+    }
+
+    /// Call it when the writer has opened another file.
+    pub(super) fn begin_with_file(&mut self, doing: &'static str) -> Result<(), MachineError> {
+        self.load().map_err(failure(doing))?;
+        self.force_sync()?;
+        sync_directory(&self.database().path.with_file_name(""))
+            .map_err(MachineError::storage(doing))
+    }
+
+    /// Lets a closed file in the same directory take the place of the present one, durably.
+    pub(crate) fn replace_file(&mut self, new: &Path) -> Result<(), MachineError> {
+        let was_tended = self.storage.replace(&mut self.sql, new)?;
+        self.begin_with_file("replacing the tables")?;
+        if was_tended { self.tend() } else { Ok(()) }
+    }
+
+    pub(crate) fn tend(&mut self) -> Result<(), MachineError> {
+        self.storage.tend(&mut self.sql)
+    }
+
+    /// Lets SQLite sort and keep its savepoints on this disk. That holds for the whole process.
+    pub(crate) fn take_temporary_files(&self) -> Result<(), MachineError> {
+        let directory = self.database().path.with_file_name("");
+        let Some(directory) = directory.to_str() else { return Ok(()) };
+        let set = Connection::open_in_memory()
+            .and_then(|it| it.pragma_update(None, "temp_store_directory", directory));
+        set.map_err(failure(OPENING))
+    }
+
+    /// Lets rows without `ORDER BY` come in reverse. A new index or release of SQLite could do that.
+    pub(crate) fn reverse_rows(&self) -> Result<(), MachineError> {
+        self.database().reverses_rows.store(true, Ordering::Relaxed);
+        self.sql.reverse_rows().map_err(failure(OPENING))
+    }
+
+    pub(crate) fn durable_index(&self) -> u64 {
+        self.storage.syncer.durable_index()
+    }
+
+    pub(crate) fn begin_sync(&mut self) -> Result<(), MachineError> {
+        self.storage.syncer.begin_sync(self.applied.index)
+    }
+
+    pub(crate) fn sync(&mut self) -> Result<(), MachineError> {
+        if self.durable_index() < self.applied.index { self.force_sync() } else { Ok(()) }
+    }
+
+    fn force_sync(&mut self) -> Result<(), MachineError> {
+        self.undo().map_err(failure("syncing the tables"))?;
+        self.storage.force_sync(&self.sql, self.applied.index)
+    }
+
+    /// Takes the level that the next batch names.
+    pub(crate) fn note_level(&mut self, level: Level) {
+        self.level = level;
+        self.storage.note_level(level, self.time_ms == 0);
+    }
+
+    /// Call it between two batches.
+    pub(crate) fn convert_if_due(&mut self) -> Result<(), MachineError> {
+        if !self.storage.must_convert(self.time_ms == 0) {
+            return Ok(());
+        }
+        self.undo().map_err(failure("giving the tables checksums"))?;
+        let began = Instant::now();
+        let Some(new) = self.storage.converted(&self.sql)? else { return Ok(()) };
+        self.replace_file(&new)?;
+        if self.time_ms > 0 {
+            self.storage.conversion.wants_snapshot.set(true);
+            tracing::info!(took_ms = began.elapsed().as_millis(), "the tables now have checksums");
+        }
+        Ok(())
+    }
+
+    /// The inner error has left the tables as they were.
+    pub(crate) fn purge(&mut self) -> Result<io::Result<()>, MachineError> {
+        self.undo().map_err(failure("purging the tables"))?;
+        let new = self.storage.purged(&self.sql)?;
+        if let Ok(new) = &new {
+            self.replace_file(new)?;
+            self.storage.is_purged = true;
+        }
+        Ok(new.map(drop))
+    }
+
+    pub(crate) fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
+        let prepared =
+            self.storage.received()?.and_then(|it| Ok((self.prepare(&it, applied)?, it)));
+        let prepared = prepared.inspect_err(|_| self.storage.abandon_restore());
+        let (is_behind, received) = prepared.map_err(|error| match error {
+            MachineError::Storage { .. } => RestoreFailure::CannotStore(error),
+            MachineError::Damaged { what: reason, .. } | MachineError::UnknownFormat(reason) => {
+                RestoreFailure::BadSnapshot(reason)
+            }
+            MachineError::Program(_) => error.into(),
+        })?;
+        let doing = "restoring the tables";
+        self.undo().map_err(failure(doing))?;
+        if !self.storage.copy_received(received, &mut self.sql)? {
+            self.replace_file(&self.storage.restored())?;
+        }
+        self.storage.abandon_restore();
+        self.is_behind = is_behind;
+        self.stuck.clear();
+        self.load().map_err(failure(doing))?;
+        Ok(self.force_sync()?)
+    }
+
+    /// Returns whether the tables of a snapshot lack a migration of the program. These are run and undone
+    /// here, so that no node is ready for a version that cannot take over the data.
+    fn prepare(&self, sql: &Sql, applied: LogId) -> Result<bool, MachineError> {
+        let (doing, is_scratch) = ("reading a snapshot", self.storage.is_scratch);
+        let time_ms =
+            sql.db.query_one("SELECT time_ms FROM outrigger_position", [], |row| row.get(0));
+        let time_ms = time_ms.map(i64::cast_unsigned).map_err(failure(doing))?;
+        sql.level.set(self.level);
+        let pending = migrations::Pending::of(sql, &self.declaration, self.scrutiny.unchecked())?;
+        // The log has them, and before them perhaps the repair of the data at which they would fail now.
+        if is_scratch || self.level < RESULTS_LEVEL {
+            pending.try_out(time_ms)?;
+        }
+        // A node finds this out at the first entry of the version, when commands wait.
+        let is_new =
+            || sql.note_schema().and_then(|()| editions::is_new(sql, self.declaration.edition));
+        if is_scratch && is_new().map_err(failure(migrations::DOING))? {
+            pending.try_at(time_ms, || self.admit_edition(sql))?;
+        }
+        store_position(sql, applied, time_ms).map_err(failure(doing))?;
+        Ok(!pending.is_empty())
+    }
+}

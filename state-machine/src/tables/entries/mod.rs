@@ -1,0 +1,223 @@
+//! [`Tables`] applies the entries of the log.
+//!
+//! | module | content |
+//! |---|---|
+//! | `entry` | what one entry does: due timers, and then its event or its command |
+//! | `once` | the leader runs entries in a transaction that stays open |
+//! | `repeat` | each copy executes the statements that an entry has written, without the program |
+//! | `batch` | before results have begun: each copy runs the entries, in one transaction |
+//! | `proof` | replays the workflows that wait, in a trial and at a switch |
+//! | `files` | syncs, and how the tables go on in another file |
+
+mod batch;
+mod entry;
+mod files;
+mod once;
+mod proof;
+mod repeat;
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, atomic::Ordering};
+use std::time::Duration;
+
+use protocol::level::{self, Level};
+use protocol::machine::calls::Trace;
+use protocol::machine::timers::{Listing, Selection};
+
+pub(crate) use self::batch::{Fault, has_time};
+pub(crate) use self::once::Terms;
+use self::proof::Proofs;
+pub use self::proof::note_trial;
+use super::reads::Database;
+use super::schema::{Declaration, Scrutiny, editions, migrations, schedules};
+use super::sql::{Sql, disk, failure};
+use super::storage::{OPENING, Storage};
+use super::work::{self, EffectTerms};
+use crate::machine::{Agenda, Callers, Effect, LogId, MachineError, Position};
+use crate::mishaps::Mishaps;
+
+/// The state of a program with tables. Only this writes to its file.
+pub(crate) struct Tables {
+    pub(super) sql: Sql,
+    pub(crate) storage: Storage,
+    pub(super) declaration: Arc<Declaration>,
+    cluster: u128,
+    /// Time for one call of the program.
+    pub(super) limit: Duration,
+    applied: LogId,
+    /// Of the last entry that had one.
+    pub(super) time_ms: u64,
+    /// Whether the program has a migration that the tables lack.
+    is_behind: bool,
+    pub(crate) proofs: Proofs,
+    /// The time of the last edit that the node has run itself.
+    edited_ms: Option<u64>,
+    pub(crate) scrutiny: Scrutiny,
+    agenda: Agenda,
+    /// Whether failed work causes a warning in the agenda, as a trial expects.
+    pub(crate) warns: bool,
+    /// Of the next entries.
+    pub(crate) callers: Callers,
+    /// Of the next entries. It is that of this build until a batch names one, as in trials and tests.
+    pub(crate) level: Level,
+    mishaps: Mishaps,
+    /// Work that has not ended in time, by entry and number. After the second time, it has its error.
+    stuck: BTreeMap<(u64, u64), Option<String>>,
+    traces: Cell<Vec<Trace>>,
+    /// What the leader has run, until the log says whether it counts.
+    uncommitted: Option<repeat::Uncommitted>,
+}
+
+impl Tables {
+    /// Opens or creates the database in this directory.
+    pub(crate) fn open(
+        directory: &Path,
+        cluster: u128,
+        limit: Duration,
+    ) -> Result<Self, MachineError> {
+        let (storage, sql) = Storage::open(directory)?;
+        let mut tables = Self {
+            sql,
+            storage,
+            declaration: Arc::default(),
+            cluster,
+            limit,
+            applied: LogId::default(),
+            time_ms: 0,
+            is_behind: false,
+            proofs: Proofs::default(),
+            edited_ms: None,
+            scrutiny: Scrutiny::default(),
+            agenda: Agenda::default(),
+            warns: false,
+            callers: Callers::default(),
+            level: level::KNOWN,
+            mishaps: Mishaps::default(),
+            stuck: BTreeMap::new(),
+            traces: Cell::default(),
+            uncommitted: None,
+        };
+        tables.begin_with_file(OPENING).map(|()| tables)
+    }
+
+    /// Takes the program that has just started. Its migrations run at the next entry with a time.
+    pub(crate) fn serve(&mut self, declaration: Arc<Declaration>) -> Result<(), MachineError> {
+        self.undo().map_err(failure("undoing a batch"))?;
+        schedules::admit(&declaration.schedules, self.scrutiny, &self.database().path)?;
+        declaration.admit_flaws(self.scrutiny == Scrutiny::All)?;
+        self.is_behind =
+            migrations::admit(&self.sql, &declaration, self.scrutiny, self.applied.index == 0)?;
+        self.database().numbers.declare(&declaration);
+        self.database().announcer.everything();
+        self.proofs.has_edition = declaration.edition.is_some();
+        self.declaration = declaration;
+        self.proofs.look(&self.sql).map_err(failure("reading the workflows"))
+    }
+
+    /// Forgets what another version of the program has done.
+    pub(crate) fn forget_runs(&mut self) {
+        self.stuck.clear();
+    }
+
+    /// Rolls back what is not committed. Call it before anything else than a run uses the writer.
+    fn undo(&mut self) -> rusqlite::Result<()> {
+        self.uncommitted = None;
+        // The transaction may have had migrations, also one that SQLite has ended.
+        self.sql.roll_back().and_then(|()| self.sql.note_schema())
+    }
+
+    /// Calls `read` with a connection that sees no run whose result may not count.
+    pub(super) fn committed<T>(
+        &self,
+        read: impl FnOnce(&Sql) -> rusqlite::Result<T>,
+    ) -> rusqlite::Result<T> {
+        if self.sql.db.is_autocommit() { read(&self.sql) } else { self.storage.read(read) }
+    }
+
+    fn follow_level(&self) {
+        let has_old_rules = self.level < level::SOUND_TABLES;
+        self.sql.level.set(self.level);
+        self.database().has_old_rules.store(has_old_rules, Ordering::Relaxed);
+    }
+
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        disk::free_bytes(&self.database().path)
+    }
+
+    pub(crate) fn database(&self) -> &Arc<Database> {
+        &self.storage.database
+    }
+
+    /// Whether a migration is due on tables that are in use.
+    pub(crate) fn must_change(&self) -> bool {
+        self.is_behind && self.time_ms > 0
+    }
+
+    pub(crate) fn applied(&self) -> LogId {
+        self.applied
+    }
+
+    pub(crate) fn agenda(&self) -> Agenda {
+        let wake_at_ms =
+            if self.is_behind || self.proofs.is_due { Some(0) } else { self.agenda.wake_at_ms };
+        Agenda { wake_at_ms, ..self.agenda.clone() }
+    }
+
+    pub(crate) fn take_traces(&self) -> Vec<Trace> {
+        self.traces.take()
+    }
+
+    pub(crate) fn effects(
+        &self,
+        from: Position,
+        limit: usize,
+    ) -> Result<Vec<Effect>, MachineError> {
+        let effects = self.committed(|sql| work::effects(sql, self.cluster, from, limit));
+        effects.map_err(failure("listing the effects"))
+    }
+
+    pub(crate) fn timers(&self, selection: &Selection) -> Result<Listing, MachineError> {
+        let list = |sql: &Sql| {
+            let mut listing = work::list(sql, self.cluster, selection)?;
+            listing.plans = schedules::plans(sql, &self.declaration.schedules, self.time_ms)?;
+            Ok(listing)
+        };
+        Ok(self.mishaps.complete(self.committed(list).map_err(failure("listing the timers"))?))
+    }
+
+    /// After an error, it counts as waiting.
+    pub(crate) fn has_effect(&self, at: Position) -> bool {
+        self.committed(|sql| work::has_effect(sql, at)).unwrap_or(true)
+    }
+
+    /// Returns the terms of the try with this number, which begins at `now_ms`.
+    pub(crate) fn terms_of_effect(
+        &self,
+        at: Position,
+        number: u32,
+        now_ms: u64,
+    ) -> Result<EffectTerms, MachineError> {
+        self.committed(|it| {
+            work::terms_of_effect((it, &self.sql, self.level), at, (number, now_ms))
+        })
+        .map_err(failure("reading an effect"))
+    }
+
+    /// After an error, their next attempt finds out that they are withdrawn.
+    pub(crate) fn withdrawn_effects(&self) -> Vec<Position> {
+        let read = || self.committed(work::withdrawn_effects).ok();
+        self.sql.has_workflows().then(read).flatten().unwrap_or_default()
+    }
+
+    pub(crate) fn visit_work(&self, visit: &mut work::Visitor<'_>) -> Result<(), MachineError> {
+        work::visit(&self.sql, visit)
+    }
+
+    /// Call it after the migrations have run in `sql`.
+    fn admit_edition(&self, sql: &Sql) -> Result<(), MachineError> {
+        let admit = |it| editions::admit(sql, it, self.level, self.proofs.can_go_back);
+        self.declaration.edition.map_or(Ok(()), admit)
+    }
+}

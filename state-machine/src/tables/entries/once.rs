@@ -1,0 +1,302 @@
+//! The leader runs entries in one transaction, and notes their [writes](crate::tables::sql::writes). The transaction
+//! stays open until the log says whether they count, so nobody sees a run that does not.
+//!
+//! Each run is a savepoint. An exception or a timeout is a result, at the price of a refusal. The death of
+//! the program is none, because this machine may be the cause: the log notes a *setback*, and the run gets one more try.
+//! The same holds for a full disk.
+
+use std::time::Duration;
+
+use prost::Message;
+use protocol::client::NO_ROOM;
+use protocol::internal::orders::{self, Cause, Setback};
+use protocol::machine::failure::one_line;
+use protocol::machine::timers::Work;
+
+use super::Tables;
+use super::entry::{Manner, Plans, Step, needs_run};
+use super::proof::Unproven;
+use super::repeat::{self, Uncommitted, Unrepeated};
+use crate::machine::{CommandResult, Entry, MachineError, Position};
+use crate::tables::sql::{Journal, Secret, Sql, disk, drawn_key, failure};
+use crate::tables::work::{self, Broken, End, Ran, Rules, Run, too_slow};
+use crate::tables::{reads::wal, schema::migrations};
+
+/// No further entry begins after so many bytes of results and writes (1 MiB).
+const BATCH_BYTES: usize = 1 << 20;
+
+/// On what terms a batch runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Terms<'a> {
+    pub(crate) rules: &'a dyn Rules,
+    /// These runs fail without the program.
+    pub(crate) given_up: &'a [Setback],
+    /// No further entry begins after this time.
+    pub(crate) budget: Duration,
+    /// Of the disk of the tables.
+    pub(crate) free_bytes: Option<u64>,
+    /// The time since the batch has begun, by the clock of the program.
+    pub(crate) elapsed: &'a dyn Fn() -> Duration,
+}
+
+struct Once<'a> {
+    terms: Terms<'a>,
+    /// The entries that have ended.
+    done: Uncommitted,
+    /// What the program has refused in the present entry.
+    refused: Vec<Work>,
+    /// Why the program must start again.
+    broken: Option<String>,
+    /// The last run of the present entry that has called the program, and its timer or effect.
+    last_run: Option<(u64, Option<String>)>,
+}
+
+enum Stop {
+    Setback(Setback),
+    Machine(MachineError),
+}
+
+impl From<rusqlite::Error> for Stop {
+    fn from(error: rusqlite::Error) -> Self {
+        Self::Machine(failure("writing the tables")(error))
+    }
+}
+
+impl Tables {
+    /// Runs the entries that follow the last applied one. Also returns why the program must start again.
+    pub(crate) fn run_once(
+        &mut self,
+        terms: Terms<'_>,
+        entries: &[Entry],
+    ) -> Result<(orders::Ran, Option<String>), MachineError> {
+        let mut once = Once {
+            terms,
+            done: Uncommitted::default(),
+            refused: Vec::new(),
+            broken: None,
+            last_run: None,
+        };
+        let mut ran = orders::Ran { last_index: self.applied.index, ..orders::Ran::default() };
+        let outcome = once.run_all(self, entries, &mut ran);
+        self.sql.journal.take();
+        disk::limit_growth(&self.sql.db, None).map_err(failure("writing the tables"))?;
+        if let Err(stop) = outcome {
+            // The entries before this one keep their results. This copy then repeats them like any other.
+            self.undo().map_err(failure("undoing a batch"))?;
+            ran.setback = Some(match (stop, once.last_run) {
+                (Stop::Setback(setback), _) => setback,
+                (Stop::Machine(error), Some((entry, work))) if error.is_disk_full() => {
+                    // The undone pages may have taken the room that the log needs for this note.
+                    wal::shrink(&self.sql);
+                    no_room(entry, work)
+                }
+                (Stop::Machine(error), _) => return Err(error),
+            });
+        }
+        self.uncommitted = Some(once.done);
+        Ok((ran, once.broken))
+    }
+}
+
+fn with_journal<T>(sql: &Sql, change: impl FnOnce(&mut Journal) -> T) -> T {
+    change(sql.journal.borrow_mut().as_mut().expect("an entry is running"))
+}
+
+fn setback(entry: u64, work: Option<&str>, cause: Cause, reason: &str) -> Stop {
+    let (work, reason) = (work.map(str::to_owned), one_line(reason));
+    Stop::Setback(Setback { entry, work, cause: cause.into(), reason })
+}
+
+fn no_room(entry: u64, work: Option<String>) -> Setback {
+    let reason = format!("{NO_ROOM}the writes of entry {entry} do not fit on the leader's disk");
+    Setback { entry, work, cause: Cause::Machine.into(), reason }
+}
+
+impl Once<'_> {
+    fn run_all(
+        &mut self,
+        tables: &mut Tables,
+        entries: &[Entry],
+        ran: &mut orders::Ran,
+    ) -> Result<(), Stop> {
+        if tables.uncommitted.is_some() {
+            tables.undo()?;
+        }
+        tables.follow_level();
+        tables.sql.order("BEGIN IMMEDIATE")?;
+        disk::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
+        let (mut plans, mut bytes) = (Plans::of(&tables.agenda), 0);
+        for (index, entry) in (tables.applied.index + 1..).zip(entries) {
+            if needs_run(entry) {
+                let run = self.run_entry(tables, &mut plans, index, entry)?;
+                bytes += run.encoded_len();
+                ran.runs.push(run);
+            }
+            ran.last_index = index;
+            let is_late = (self.terms.elapsed)() >= self.terms.budget;
+            if !ran.runs.is_empty() && (is_late || bytes >= BATCH_BYTES || self.broken.is_some()) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn run_entry(
+        &mut self,
+        tables: &mut Tables,
+        plans: &mut Plans,
+        index: u64,
+        entry: &Entry,
+    ) -> Result<orders::Run, Stop> {
+        let time_ms = entry.header.time_ms;
+        self.last_run = None;
+        tables.sql.journal.replace(Some(Journal::new(time_ms, tables.level)));
+        if tables.proofs.is_other_version {
+            self.prove(tables, index)?;
+        }
+        if tables.is_behind && !self.done.changes.has_migrated {
+            // They run before any command, and no caller could be refused in their place.
+            disk::limit_growth(&tables.sql.db, None)?;
+            migrate(tables, index, time_ms)?;
+            disk::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
+        }
+        tables.admit_edition(&tables.sql).map_err(|error| unmigrated(index, error))?;
+        let rules = self.terms.rules;
+        let result: CommandResult =
+            Step::new(tables, self, plans, rules, index, time_ms).apply(entry)?.0;
+        let writes = tables.sql.journal.take().expect("it was begun above").finish();
+        self.done.changes.add(&writes);
+        self.done.refused.append(&mut self.refused);
+        let run = orders::Run::new(index, result, writes.encode_to_vec().into());
+        self.done.writes.push((index, run.writes.clone()));
+        Ok(run)
+    }
+
+    /// A version whose workflows do not fit is like one whose migrations fail: the cluster goes back.
+    fn prove(&mut self, tables: &Tables, index: u64) -> Result<(), Stop> {
+        let reason = match tables.prove_at_switch(self.terms.rules) {
+            Ok(None) => return Ok(()),
+            Ok(Some(unfit)) => unfit,
+            Err(Unproven::Tables(error)) => return Err(error.into()),
+            Err(broken @ Unproven::Program(..)) => {
+                let reason = self.broken.insert(broken.to_string());
+                if self.terms.given_up.iter().all(|it| it.entry != index) {
+                    return Err(setback(index, Some("the proof"), Cause::Machine, reason));
+                }
+                reason.clone()
+            }
+        };
+        Err(setback(index, None, Cause::Migrations, &reason))
+    }
+
+    /// `OR ROLLBACK` and an interrupted write end the whole transaction. The runs before keep their
+    /// results, so their writes fill a new one.
+    fn begin_again(&self, sql: &Sql, run: &Run<'_>) -> Result<(), Stop> {
+        let repeat = || {
+            sql.note_schema()?;
+            sql.order("BEGIN IMMEDIATE")?;
+            for (index, writes) in &self.done.writes {
+                repeat::execute(sql, *index, &repeat::decode(*index, writes)?, false)?;
+            }
+            with_journal(sql, |journal| repeat::execute(sql, run.index, &journal.writes, false))
+        };
+        repeat().map_err(|error| match error {
+            Unrepeated::Machine(error) => Stop::Machine(error),
+            Unrepeated::Differs { .. } => {
+                setback(run.index, run.work, Cause::Machine, &error.to_string())
+            }
+        })
+    }
+}
+
+fn migrate(tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
+    tables.sql.guard().enter((index, time_ms), None, Some(Secret::default()));
+    match migrations::run_pending(&tables.sql, &tables.declaration, tables.scrutiny) {
+        Ok(all) => {
+            with_journal(&tables.sql, |Journal { writes, .. }| {
+                writes.migrations = all.into_iter().cloned().collect();
+                writes.key_of_migrations = drawn_key(&tables.sql.guard());
+            });
+            Ok(())
+        }
+        Err(error) => Err(unmigrated(index, error)),
+    }
+}
+
+fn unmigrated(index: u64, error: MachineError) -> Stop {
+    if let MachineError::Program(reason) = &error {
+        setback(index, None, Cause::Migrations, reason)
+    } else {
+        Stop::Machine(error)
+    }
+}
+
+impl Manner for Once<'_> {
+    type Stop = Stop;
+
+    fn known_end(&mut self, _: &Tables, run: &Run<'_>, _: u64) -> Option<End> {
+        let is_of_run = |it: &&Setback| (it.entry, it.work.as_deref()) == (run.index, run.work);
+        let end =
+            self.terms.given_up.iter().find(is_of_run).map(|it| End::Failed(it.reason.clone()));
+        self.last_run = end.is_none().then(|| (run.index, run.work.map(str::to_owned)));
+        end
+    }
+
+    fn begin_run(&mut self, sql: &Sql) {
+        with_journal(sql, Journal::begin_run);
+    }
+
+    fn judge(&mut self, tables: &mut Tables, run: &Run<'_>, _: u64, ran: Ran) -> Result<End, Stop> {
+        let (cause, reason) = match ran {
+            Ran::Ended(End::Value(_))
+                if !disk::fits_into_log(
+                    with_journal(&tables.sql, |it| it.run_bytes()),
+                    self.terms.free_bytes,
+                ) =>
+            {
+                return Err(Stop::Setback(no_room(run.index, run.work.map(str::to_owned))));
+            }
+            Ran::Ended(end) => return Ok(end),
+            Ran::Slow => (Cause::Time, too_slow(tables.limit)),
+            Ran::Broken(broken) => {
+                let cause =
+                    if matches!(broken, Broken::Other(_)) { Cause::Machine } else { Cause::Time };
+                (cause, self.broken.insert(broken.to_string()).clone())
+            }
+        };
+        // A client can send its command again, but nobody would repeat a timer.
+        if cause == Cause::Time && run.work.is_none() {
+            return Ok(End::Failed(reason));
+        }
+        Err(setback(run.index, run.work, cause, &reason))
+    }
+
+    fn undo_run(&mut self, sql: &Sql, run: &Run<'_>, _: u64, _: &End) -> Result<(), Stop> {
+        with_journal(sql, Journal::undo_run);
+        if sql.db.is_autocommit() {
+            return self.begin_again(sql, run);
+        }
+        sql.order("ROLLBACK TO run")?;
+        Ok(sql.order("RELEASE run")?)
+    }
+
+    fn may_fire_more(&self, tables: &Tables) -> bool {
+        (self.terms.elapsed)() < tables.limit
+            && with_journal(&tables.sql, |it| {
+                !it.is_full() && disk::fits_into_log(it.bytes(), self.terms.free_bytes)
+            })
+    }
+
+    fn note_failed(
+        &mut self,
+        tables: &mut Tables,
+        at: Position,
+        work: Work,
+    ) -> rusqlite::Result<()> {
+        work::set_error(&tables.sql, at, Some(&one_line(work.error_text())))
+    }
+
+    fn note_refused(&mut self, _: &mut Tables, work: Work) {
+        self.refused.push(work);
+    }
+}

@@ -1,0 +1,208 @@
+//! Proves a version: each workflow that is running must come to the same wait with it.
+//!
+//! The trial of an upgrade proves all of them on a copy, while commands go on, and leaves a note with the entry of that copy.
+//! The first entry of the new version then proves those that have moved since. Without a note, it proves all.
+//!
+//! A node that has no version to go back to, as after `--load`, proves nothing at that entry: a refusal would stop all commands
+//! for good. A workflow that does not fit then fails when it wakes, and is kept.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use protocol::internal::{WORKFLOWS_LEVEL, proof::Proof};
+use protocol::machine::versions::Version;
+use rusqlite::{OptionalExtension, params};
+use serde::{Deserialize, Serialize};
+
+use super::Tables;
+use crate::machine::MachineError;
+use crate::tables::schema::Declaration;
+use crate::tables::sql::{Sql, disk, failure};
+use crate::tables::work::workflows::{ASKS_NOTHING, Workflow};
+use crate::tables::work::{Broken, Kind, Rules, Run, error_reply, number_at};
+
+const NOTE: &str = "trial.json";
+/// A trial gets an answer after this time.
+const PART_TIME: Duration = Duration::from_secs(2);
+
+/// Whether the running version still has to be proven.
+#[derive(Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
+pub(crate) struct Proofs {
+    /// Of the program, if these are the tables of a node that keeps versions.
+    pub(crate) version: Option<Version>,
+    pub(crate) can_go_back: bool,
+    /// An edition is admitted at the same entry.
+    pub(crate) has_edition: bool,
+    /// Whether another version may have run the last entry.
+    pub(crate) is_other_version: bool,
+    /// Whether workflows or an edition wait for that entry, too. Then the tables ask for an entry at once.
+    pub(crate) is_due: bool,
+}
+
+/// What a trial has done.
+#[derive(Serialize, Deserialize)]
+struct Note {
+    version: String,
+    /// The workflows that have not moved after this entry need no further proof.
+    entry: u64,
+}
+
+/// Why there is no verdict.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unproven {
+    #[error(transparent)]
+    Tables(#[from] rusqlite::Error),
+    #[error("the replay of the workflow {0} has failed: {1}")]
+    Program(String, Broken),
+}
+
+/// Tells the node in this directory that a trial has proven this version on the tables after `entry`. `None` stands for an
+/// operator who accepts that workflows do not fit.
+///
+/// # Errors
+/// The note cannot be written.
+pub fn note_trial(node: &Path, version: Version, entry: Option<u64>) -> io::Result<()> {
+    let note = Note { version: version.to_string(), entry: entry.unwrap_or(i64::MAX as u64 - 1) };
+    // A note that is cut counts as none.
+    fs::write(disk::file_of(node).with_file_name(NOTE), serde_json::to_vec(&note)?)
+}
+
+impl Proofs {
+    /// Call it when the program or the tables were exchanged, and while `is_other_version` holds.
+    pub(super) fn look(&mut self, sql: &Sql) -> rusqlite::Result<()> {
+        (self.is_other_version, self.is_due) = match self.version {
+            Some(version) if sql.has_workflows() => {
+                let select = "SELECT version IS NOT ?, EXISTS (SELECT 1 FROM outrigger_workflows WHERE state = 'running') FROM outrigger_facts";
+                let (is_other, has_some): (bool, bool) =
+                    sql.own(select)?.query_one([version.to_string()], |row| row.try_into())?;
+                (is_other, is_other && (has_some || self.has_edition))
+            }
+            version => (version.is_some(), false),
+        };
+        Ok(())
+    }
+}
+
+impl Tables {
+    /// Goes on with the proof of a trial, for a while.
+    pub(crate) fn go_on_proving(
+        &self,
+        rules: &dyn Rules,
+        mut proof: Proof,
+    ) -> Result<Proof, MachineError> {
+        let end = Instant::now() + PART_TIME;
+        match self.prove(rules, &self.declaration, &mut proof, |_| Instant::now() < end) {
+            Ok(()) => Ok(proof),
+            Err(Unproven::Tables(error)) => Err(failure("reading the workflows")(error)),
+            Err(broken @ Unproven::Program(..)) => Err(MachineError::Program(broken.to_string())),
+        }
+    }
+
+    /// Returns why the running version must not run an entry. Otherwise that entry notes it as proven.
+    pub(crate) fn prove_at_switch(&self, rules: &dyn Rules) -> Result<Option<String>, Unproven> {
+        let Some(version) =
+            self.proofs.version.filter(|_| self.sql.has_workflows()).map(|it| it.to_string())
+        else {
+            return Ok(None);
+        };
+        // Without a version, the tables come from a node that has kept none.
+        let is_other = "SELECT 1 FROM outrigger_facts WHERE version <> ?";
+        if self.proofs.can_go_back && self.sql.own(is_other)?.exists([&version])? {
+            let note = fs::read(self.database().path.with_file_name(NOTE))
+                .ok()
+                .and_then(|it| serde_json::from_slice::<Note>(&it).ok());
+            let first =
+                note.filter(|it| it.version == version).map_or(0, |it| it.entry.saturating_add(1));
+            if let Some(unfit) = self.first_unfit(rules, &self.declaration, first)? {
+                return Ok(Some(unfit));
+            }
+        }
+        self.sql.change(
+            "UPDATE outrigger_facts SET version = ?1 WHERE version IS NOT ?1",
+            params![version],
+        )?;
+        Ok(None)
+    }
+
+    /// Proves the workflows that have moved from this entry on, until one does not fit.
+    pub(crate) fn first_unfit(
+        &self,
+        rules: &dyn Rules,
+        declaration: &Declaration,
+        from: u64,
+    ) -> Result<Option<String>, Unproven> {
+        let mut proof = Proof { after: (from, String::new()), ..Proof::default() };
+        self.prove(rules, declaration, &mut proof, |proof| proof.unfit == 0)?;
+        Ok(proof.first_unfit.map(|(id, why)| {
+            format!("the workflow {id} does not fit this version (see flow.changed): {why}")
+        }))
+    }
+
+    fn prove(
+        &self,
+        rules: &dyn Rules,
+        declaration: &Declaration,
+        proof: &mut Proof,
+        goes_on: impl Fn(&Proof) -> bool,
+    ) -> Result<(), Unproven> {
+        for (name, workflow) in &declaration.workflows {
+            for change in &workflow.changes {
+                proof.old_ways.entry(name.clone()).or_default().entry(change.clone()).or_default();
+            }
+        }
+        let next = "SELECT moved, id FROM outrigger_workflows WHERE state = 'running' AND (moved, id) > (?, ?) ORDER BY moved, id LIMIT 1";
+        while goes_on(proof) {
+            let (moved, id) = (i64::try_from(proof.after.0).unwrap_or(i64::MAX), &proof.after.1);
+            let read = || {
+                self.sql
+                    .own(next)?
+                    .query_one(params![moved, id], |row| Ok((number_at(row, 0)?, row.get(1)?)))
+                    .optional()
+            };
+            let Some(after) = self.sql.has_workflows().then(read).transpose()?.flatten() else {
+                proof.is_complete = true;
+                break;
+            };
+            proof.after = after;
+            if let Some(workflow) = Workflow::running(&self.sql, &proof.after.1)? {
+                self.replay(rules, &workflow, proof)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn replay(
+        &self,
+        rules: &dyn Rules,
+        workflow: &Workflow,
+        proof: &mut Proof,
+    ) -> Result<(), Unproven> {
+        let Workflow { id, name, args, .. } = workflow;
+        let run = Run {
+            work: Some(id),
+            level: Some(WORKFLOWS_LEVEL.max(self.level)),
+            workflow: Some(workflow),
+            ..Run::new(Kind::Workflow, name, args, (self.applied.index, self.time_ms))
+        };
+        let end = rules
+            .run(&run, Instant::now() + self.limit, &mut |_| error_reply("SqlError", ASKS_NOTHING));
+        proof.count += 1;
+        match workflow.judge(end.map_err(|broken| Unproven::Program(id.clone(), broken))?) {
+            Ok((_, changes)) => {
+                for (change, is_new) in changes.are_new {
+                    *proof.old_ways.entry(name.clone()).or_default().entry(change).or_default() +=
+                        u64::from(!is_new);
+                }
+            }
+            Err(unfit) => {
+                proof.unfit += 1;
+                proof
+                    .first_unfit
+                    .get_or_insert_with(|| (format!("{id} ({name})"), unfit.to_string()));
+            }
+        }
+        Ok(())
+    }
+}

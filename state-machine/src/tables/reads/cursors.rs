@@ -1,0 +1,220 @@
+//! Streams the rows of `outrigger sql`, however many they are, from one read transaction.
+//!
+//! A *cursor* is a thread with a connection of its own. It writes lines of JSON: the `columns` of each statement, its rows, and
+//! perhaps an `error`. The client fetches that text in numbered pages, and may ask for the last page again. Its first
+//! byte says whether more pages follow.
+//!
+//! While a cursor reads, the WAL cannot start again. So a cursor ends if its client is silent, or if the WAL gets too long.
+
+use std::collections::VecDeque;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex};
+use std::thread::Builder;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use protocol::internal::{LAST_PAGE, MORE_PAGES};
+use protocol::machine::tables::Refusal;
+use serde_json::json;
+
+use super::Database;
+use crate::mutex::locked;
+use crate::tables::sql::{
+    FILE, Failure, Mode, Secret, Sql, advice, denial_of_joins, free_bytes, is_damage, rejected,
+    values,
+};
+use crate::tables::work::edits::{place_of, statements_of};
+use crate::tables::work::{End, QUERY_LIMIT, too_slow};
+
+const PAGE_BYTES: usize = 512 << 10;
+/// A further cursor ends the one that was not used for the longest time.
+const MAX_CURSORS: usize = 16;
+const IDLE_LIMIT: Duration = Duration::from_mins(2);
+/// A cursor ends when the WAL has grown by the second size, or by the first size and by more than the disk has free.
+const WAL_BYTES: (u64, u64) = (64 << 20, 1 << 30);
+const ENDED: &str = "the node has ended this read: its client has paused for 2 minutes, the commands have written too much \
+                     meanwhile, or another node leads now. Read again, into a file";
+
+/// The one that was used last is at the end.
+#[derive(Debug, Default)]
+pub(super) struct Cursors(Mutex<VecDeque<(String, Arc<Mutex<Cursor>>)>>);
+
+#[derive(Debug)]
+struct Cursor {
+    /// Asks its thread for the next page.
+    wishes: SyncSender<SyncSender<Bytes>>,
+    /// The number of pages so far, and the last one.
+    count: u64,
+    last: Bytes,
+}
+
+struct Writer {
+    database: Arc<Database>,
+    wishes: Receiver<SyncSender<Bytes>>,
+    /// The size of the WAL when the read began.
+    wal_bytes: u64,
+    text: Vec<u8>,
+}
+
+/// Returns a page of the rows of this script. Page 0 begins the read, and `None` ends it early.
+pub(super) fn page(
+    database: &Arc<Database>,
+    id: &str,
+    number: Option<u64>,
+    script: String,
+    time_ms: u64,
+) -> End {
+    let (ended, mut all) =
+        (|| End::Refused(Refusal::new("SqlError", ENDED)), locked(&database.cursors.0));
+    let known = all.iter().position(|it| it.0 == id).and_then(|at| all.remove(at));
+    let cursor = match (known, number) {
+        (_, None) => return End::Value(Bytes::from_static(&[LAST_PAGE])),
+        (Some((_, cursor)), _) => cursor,
+        (None, Some(0)) => {
+            let (wishes, heard) = sync_channel(1);
+            let writer = Writer {
+                database: Arc::clone(database),
+                wishes: heard,
+                wal_bytes: wal_bytes(database),
+                text: Vec::new(),
+            };
+            if let Err(error) =
+                Builder::new().name("cursor".to_owned()).spawn(move || writer.run(&script, time_ms))
+            {
+                return End::Failed(error.to_string());
+            }
+            Arc::new(Mutex::new(Cursor { wishes, count: 0, last: Bytes::new() }))
+        }
+        (None, Some(_)) => return ended(),
+    };
+    if all.len() == MAX_CURSORS {
+        all.pop_front();
+    }
+    all.push_back((id.to_owned(), Arc::clone(&cursor)));
+    drop(all);
+    let mut cursor = locked(&cursor);
+    if number == Some(cursor.count) {
+        let (reply, page) = sync_channel(1);
+        let Some(page) = cursor.wishes.send(reply).ok().and_then(|()| page.recv().ok()) else {
+            return ended();
+        };
+        (cursor.count, cursor.last) = (cursor.count + 1, page);
+    }
+    if cursor.count == 1 && cursor.last[0] == LAST_PAGE {
+        // A repetition can simply read again.
+        locked(&database.cursors.0).retain(|it| it.0 != id);
+    }
+    if number == cursor.count.checked_sub(1) { End::Value(cursor.last.clone()) } else { ended() }
+}
+
+impl Writer {
+    fn run(mut self, script: &str, time_ms: u64) {
+        let _copying = Arc::clone(&self.database.copying);
+        let read = self.database.connect(None).map_err(Failure::Machine).and_then(|sql| {
+            sql.guard().time_ms = time_ms;
+            sql.guard().secret = Some(Secret::default());
+            sql.order("BEGIN").map_err(Failure::Machine)?;
+            let all = statements_of(script).map_err(rejected)?;
+            all.iter().try_for_each(|statement| match self.write_rows(&sql, statement) {
+                Err(Failure::Rejected { mut detail, .. }) => {
+                    advice::add(&mut detail, statement);
+                    Err(rejected(place_of(script, statement, all.len()) + &detail))
+                }
+                outcome => outcome,
+            })
+        });
+        if let Err(failure) = read {
+            let error = match failure {
+                Failure::Rejected { detail, .. } => detail,
+                Failure::TimeIsOver => too_slow(QUERY_LIMIT),
+                Failure::Machine(error) => {
+                    if is_damage(&error) {
+                        self.database.damage.get_or_init(|| error.to_string());
+                    }
+                    format!("this node cannot read its tables: {error}")
+                }
+            };
+            self.add_line(&json!({ "error": error }));
+        }
+        _ = self.send_full_pages().and_then(|()| self.send(LAST_PAGE));
+    }
+
+    fn add_line(&mut self, line: &serde_json::Value) {
+        self.text.extend_from_slice(format!("{line}\n").as_bytes());
+    }
+
+    fn write_rows(&mut self, sql: &Sql, text: &str) -> Result<(), Failure> {
+        let set_time = || sql.guard().deadline = Some(Instant::now() + QUERY_LIMIT);
+        set_time();
+        denial_of_joins(Mode::Operator, text).map_or(Ok(()), |why| Err(rejected(why)))?;
+        let mut statement = sql.guarded(Mode::Operator, |_| sql.db.prepare(text))?;
+        if !statement.readonly() && statement.is_explain() == 0 {
+            return Err(rejected("this statement writes. An admin can allow that with --write"));
+        } else if statement.parameter_count() > 0 {
+            return Err(rejected("the number of values is not that of the ?"));
+        }
+        let columns = statement.column_count();
+        self.add_line(&json!({ "columns": statement.column_names().collect::<Vec<_>>() }));
+        let mut rows = statement.raw_query();
+        loop {
+            set_time();
+            let has_more = sql.guarded(Mode::Operator, |_| {
+                sql.guard().begin(false);
+                while self.text.len() <= PAGE_BYTES {
+                    let (Some(row), before) = (rows.next()?, self.text.len()) else {
+                        return Ok(Ok(false));
+                    };
+                    for column in 0..columns {
+                        self.text.push(if column == 0 { b'[' } else { b',' });
+                        if let Err(error) = values::write_json(&mut self.text, row.get_ref(column)?)
+                        {
+                            self.text.truncate(before);
+                            return Ok(Err(rejected(format!("column {}: {error}", column + 1))));
+                        }
+                    }
+                    self.text.extend_from_slice(b"]\n");
+                }
+                Ok(Ok(true))
+            })??;
+            if !has_more {
+                return Ok(());
+            }
+            self.send_full_pages().ok_or_else(|| rejected(ENDED))?;
+        }
+    }
+
+    /// Returns `None` if the cursor has ended.
+    fn send_full_pages(&mut self) -> Option<()> {
+        while self.text.len() > PAGE_BYTES {
+            self.send(MORE_PAGES)?;
+        }
+        Some(())
+    }
+
+    fn send(&mut self, first: u8) -> Option<()> {
+        let bytes = self.text.len().min(PAGE_BYTES);
+        let page: Vec<u8> = [first].into_iter().chain(self.text.drain(..bytes)).collect();
+        let since = Instant::now();
+        while since.elapsed() < IDLE_LIMIT && !self.is_wal_too_long() {
+            match self.wishes.recv_timeout(Duration::from_secs(1)) {
+                Ok(client) => return client.send(page.into()).ok(),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => break,
+            }
+        }
+        // Later calls must fail, too: a page is lost.
+        self.wishes = sync_channel(0).1;
+        None
+    }
+
+    fn is_wal_too_long(&self) -> bool {
+        let (grown, free) = (wal_bytes(&self.database).saturating_sub(self.wal_bytes), || {
+            free_bytes(&self.database.path)
+        });
+        grown > WAL_BYTES.1 || grown > WAL_BYTES.0 && free().is_some_and(|free| free < grown)
+    }
+}
+
+fn wal_bytes(database: &Database) -> u64 {
+    database.path.with_file_name(format!("{FILE}-wal")).metadata().map_or(0, |it| it.len())
+}

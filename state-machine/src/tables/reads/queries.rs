@@ -1,0 +1,238 @@
+//! A query is one read transaction, on a connection of its own.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
+
+use prost::Message;
+use protocol::internal::live::{Reading, WATCHED};
+use protocol::level;
+use protocol::machine::MAX_RESULT_BYTES;
+use protocol::machine::failure::one_line;
+use protocol::machine::tables::{
+    Invocation, OPENAPI_QUERY, Refusal, SIZE_QUERY, SQL_QUERY, UNAVAILABLE,
+};
+use serde::Deserialize;
+use serde_json::json;
+use serde_json::value::RawValue;
+use xxhash_rust::xxh3::Xxh3;
+
+use super::{Database, cursors};
+use crate::machine::CommandResult;
+use crate::mutex::locked;
+use crate::tables::schema::{Declaration, openapi, schedules};
+use crate::tables::sql::{Failure, Mode, Sql, Words, is_damage};
+use crate::tables::work::numbers::micros;
+use crate::tables::work::{Answers, Broken, End, Kind, QUERY_LIMIT, Ran, Rules, Run, too_slow};
+
+/// The query for the warnings about a program, and those that it has declared. Its answer has a line for each.
+pub const WARNINGS_QUERY: &str = "outrigger.warnings";
+
+pub(crate) struct Reader {
+    sql: Option<Sql>,
+    database: Arc<Database>,
+    cluster: u128,
+    /// Time for a query of the program.
+    pub(crate) limit: Duration,
+}
+
+#[derive(Deserialize)]
+struct Statement<'a> {
+    sql: String,
+    #[serde(borrow, default)]
+    values: Vec<&'a RawValue>,
+    /// A name of the client's choice. With it, the answer is a [page](cursors::page).
+    cursor: Option<String>,
+    page: Option<u64>,
+}
+
+/// Returns the answer to a query that has raised an exception, or has taken too long.
+pub(crate) fn query_failed(detail: impl Into<String>) -> CommandResult {
+    Refusal::new("QueryFailed", detail).into_result()
+}
+
+/// Returns the answer to a query that may work later, or on another node.
+pub(crate) fn unavailable(detail: impl Into<String>) -> CommandResult {
+    Refusal::new(UNAVAILABLE, detail).into_result()
+}
+
+impl Reader {
+    pub(crate) fn new(database: Arc<Database>, cluster: u128) -> Self {
+        Self { sql: None, database, cluster, limit: QUERY_LIMIT }
+    }
+
+    /// Closes its connection, which would keep the space of a file that was replaced.
+    pub(crate) fn disconnect(&mut self) {
+        self.sql = None;
+    }
+
+    /// Answers a query. After a start of the program, it waits for its migrations until `patience`.
+    pub(crate) fn answer(
+        &mut self,
+        (rules, declaration): (&dyn Rules, &Declaration),
+        query: &[u8],
+        time_ms: u64,
+        patience: Instant,
+    ) -> Result<CommandResult, Broken> {
+        let watched = query.strip_prefix(WATCHED.as_bytes());
+        let query = match Invocation::parse(watched.unwrap_or(query)) {
+            Ok(query) if query.name == OPENAPI_QUERY => {
+                return Ok(CommandResult::Done(openapi::describe(declaration).to_string().into()));
+            }
+            Ok(query) if query.name == WARNINGS_QUERY => {
+                let mut own = crate::tables::schema::migrations::warnings(declaration);
+                own.extend(schedules::flaws(&declaration.schedules).map(|(_, why)| why.clone()));
+                own.extend(crate::tables::sql::advice::told());
+                let lines = declaration
+                    .warnings
+                    .iter()
+                    .chain(&declaration.flaws)
+                    .chain(&own)
+                    .map(|it| one_line(it) + "\n");
+                return Ok(CommandResult::Done(lines.collect::<String>().into()));
+            }
+            Ok(query)
+                if [SQL_QUERY, SIZE_QUERY].contains(&query.name)
+                    || declaration.queries.contains_key(query.name) =>
+            {
+                query
+            }
+            Ok(query) => return Ok(declaration.unknown("query", query.name).into_result()),
+            Err(refusal) => return Ok(refusal.into_result()),
+        };
+        let (database, limit) = (Arc::clone(&self.database), self.limit);
+        let ran = self.read(declaration, patience, |sql, index, cluster| {
+            let Invocation { name, args, .. } = &query;
+            if *name == SQL_QUERY {
+                return statement(&database, sql, args, time_ms).map(Ran::Ended);
+            } else if *name == SIZE_QUERY {
+                return Ok(Ran::Ended(End::Value(used_bytes(sql)?.to_string().into())));
+            }
+            let run = Run::new(Kind::Query, name, args, (index, time_ms));
+            let mut answers = Answers::new(sql, &run, cluster, limit);
+            answers.words = watched.map(|_| Words::default());
+            let ran = answers.run(rules, 0)?;
+            answers.count(&database.numbers, &ran);
+            match answers.words {
+                Some(words) => with_reading(sql, (&run, answers.stopwatch.elapsed()), words, ran),
+                None => Ok(ran),
+            }
+        });
+        Ok(match ran {
+            Ok(Ran::Ended(End::Value(value))) => CommandResult::Done(value),
+            Ok(Ran::Ended(End::Refused(refusal))) => refusal.into_result(),
+            Ok(Ran::Ended(End::Raised(error) | End::Failed(error))) => query_failed(error),
+            Ok(Ran::Slow) => query_failed(too_slow(limit)),
+            Ok(Ran::Broken(broken)) => return Err(broken),
+            Err(error) => {
+                if is_damage(&error) {
+                    self.database.damage.get_or_init(|| error.to_string());
+                }
+                unavailable(format!("this node cannot read its tables: {error}"))
+            }
+        })
+    }
+
+    /// Calls `read` in a transaction, with the last entry that it sees.
+    fn read(
+        &mut self,
+        declaration: &Declaration,
+        patience: Instant,
+        read: impl FnOnce(&Sql, u64, u128) -> rusqlite::Result<Ran>,
+    ) -> rusqlite::Result<Ran> {
+        let Database { readers, schemas, new_schema, .. } = &*self.database;
+        let mut sql = self.database.connect(self.sql.take())?;
+        if self.database.reverses_rows.load(Ordering::Relaxed) {
+            sql.reverse_rows()?;
+        }
+        self.database.wait_for_long_wal(&sql)?;
+        let _shared = readers.read().unwrap_or_else(PoisonError::into_inner);
+        let ran = loop {
+            let before = *locked(schemas);
+            let has_old_rules = self.database.has_old_rules.load(Ordering::Relaxed);
+            sql.level.set(if has_old_rules { level::SOUND_TABLES - 1 } else { level::KNOWN });
+            sql.order("BEGIN")?;
+            let seen =
+                "SELECT entry, (SELECT count(*) FROM outrigger_migrations) FROM outrigger_position";
+            let (index, migrations) =
+                sql.own(seen)?.query_one([], |row| <(i64, u32)>::try_from(row))?;
+            if migrations as usize >= declaration.migrations.len() {
+                break read(&sql, index.cast_unsigned(), self.cluster)?;
+            } else if Instant::now() >= patience {
+                break Ran::Ended(End::Refused(Refusal::new(
+                    UNAVAILABLE,
+                    "the migrations have not ended yet",
+                )));
+            }
+            sql.roll_back()?;
+            let left = patience.saturating_duration_since(Instant::now());
+            drop(new_schema.wait_timeout_while(locked(schemas), left, |now| *now == before));
+            sql = self.database.connect(Some(sql))?;
+        };
+        sql.roll_back()?;
+        self.sql = Some(sql);
+        Ok(ran)
+    }
+}
+
+/// Adds to the answer of a watched query what that answer depends on.
+fn with_reading(
+    sql: &Sql,
+    (run, took): (&Run<'_>, Duration),
+    words: Words,
+    ran: Ran,
+) -> rusqlite::Result<Ran> {
+    let (is_refused, result) = match ran {
+        Ran::Ended(End::Value(value)) => (false, value),
+        Ran::Ended(End::Refused(refusal)) => (true, json!(refusal).to_string().into()),
+        failed @ (Ran::Ended(_) | Ran::Slow | Ran::Broken(_)) => return Ok(failed),
+    };
+    let is_timeless = run.remarks.get().is_some_and(|it| it.is_timeless);
+    let (tables, is_of_node) = words.tables(sql)?;
+    let has_read_time = !is_timeless || is_of_node || sql.guard().has_read_time.get();
+    let reading = Reading {
+        index: run.index,
+        tables,
+        has_read_time,
+        is_refused,
+        result,
+        took_us: micros(took),
+    };
+    Ok(Ran::Ended(End::Value(reading.encode_to_vec().into())))
+}
+
+pub(crate) fn used_bytes(sql: &Sql) -> rusqlite::Result<i64> {
+    let read = |name| sql.db.pragma_query_value(None, name, |row| row.get::<_, i64>(0));
+    Ok((read("page_count")? - read("freelist_count")?) * read("page_size")?)
+}
+
+/// Runs the statement of an operator.
+fn statement(
+    database: &Arc<Database>,
+    sql: &Sql,
+    args: &RawValue,
+    time_ms: u64,
+) -> rusqlite::Result<End> {
+    let refused = |kind, detail| Ok(End::Refused(Refusal::new(kind, detail)));
+    let Statement { sql: text, values, cursor, page } = match serde_json::from_str(args.get()) {
+        Ok(statement) => statement,
+        Err(error) => return refused("InvalidArguments", error.to_string()),
+    };
+    if let Some(id) = cursor {
+        return Ok(cursors::page(database, &id, page, text, time_ms));
+    }
+    {
+        let mut guard = sql.guard();
+        (guard.deadline, guard.time_ms) = (Some(Instant::now() + QUERY_LIMIT), time_ms);
+    }
+    match sql.statement(Mode::Operator, &text, &values, &mut Xxh3::new()) {
+        Ok(members) if members.len() + 2 > MAX_RESULT_BYTES => refused(
+            "SqlError",
+            format!("the rows have more than {} MiB; add a LIMIT", MAX_RESULT_BYTES >> 20),
+        ),
+        Ok(members) => Ok(End::Value([b"{", &members[..], b"}"].concat().into())),
+        Err(Failure::Rejected { kind, detail, .. }) => refused(kind, detail),
+        Err(Failure::TimeIsOver) => Ok(End::Failed(too_slow(QUERY_LIMIT))),
+        Err(Failure::Machine(error)) => Err(error),
+    }
+}

@@ -1,0 +1,29 @@
+//! What a program with tables declares, and how the tables follow it.
+//!
+//! | module | content |
+//! |---|---|
+//! | `declaration` | what a program says about itself; the files of its migrations |
+//! | `migrations` | brings the schema to that of the program |
+//! | `editions` | the rules that a program asks for; the stored times that do not fit them |
+//! | `schedules` | when a schedule runs next |
+//! | `openapi` | describes the HTTP routes |
+
+mod declaration;
+pub(super) mod editions;
+pub(super) mod migrations;
+pub(super) mod openapi;
+pub(super) mod schedules;
+
+pub(crate) use self::declaration::{Declaration, Stray};
+
+/// Which migrations are checked before they run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Scrutiny {
+    /// For tests, and for a cluster that is known to be new.
+    #[default]
+    All,
+    /// For a trial: all but so many, which its cluster has run. The trial may have to repeat those.
+    After(usize),
+    /// For a node. Only the level of an entry tells whether an earlier release has applied it.
+    ByLevel,
+}

@@ -1,0 +1,180 @@
+//! Says what to write in place of SQL from other databases.
+//!
+//! Most of it is an error, whose text gets the advice. What SQLite takes in silence, and gives another
+//! meaning, is only a warning: released programs may have it, and so do the migrations of applications for SQLite.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use protocol::machine::failure::one_line;
+
+use super::tokens::{Kind, Token, code, statements};
+use crate::mutex::locked;
+
+/// Tokens that follow each other, with `|` between alternatives; and what to write.
+const FOR_ERRORS: [(&str, &str); 19] = [
+    ("now (", "CURRENT_TIMESTAMP"),
+    (
+        "gen_random_uuid|uuid_generate_v4|uuid (",
+        "lower(hex(randomblob(16))), or pass a UUID from the program",
+    ),
+    ("date_trunc|to_char|extract|date_part|date_format (", "strftime('%Y-%m', at)"),
+    ("greatest|least (", "max(a, b) or min(a, b)"),
+    ("array_agg|json_agg|jsonb_agg (", "json_group_array(x)"),
+    ("to_tsvector|to_tsquery|plainto_tsquery (", "MATCH, on a table of FTS5"),
+    ("ANY (", "x IN (?), and pass a list"),
+    ("ILIKE", "LIKE, which ignores the case of ASCII letters"),
+    ("INTERVAL", "datetime(at, '+1 day')"),
+    (": :", "CAST(x AS TEXT)"),
+    (
+        "FOR UPDATE|SHARE",
+        "the statement without its lock, because commands run one after the other",
+    ),
+    ("DISTINCT ON", "row_number() OVER (PARTITION BY …), or GROUP BY with max()"),
+    ("TRUNCATE", "DELETE FROM"),
+    ("AS IDENTITY", "INTEGER PRIMARY KEY"),
+    ("AUTO_INCREMENT", "INTEGER PRIMARY KEY"),
+    ("CREATE SEQUENCE", "INTEGER PRIMARY KEY AUTOINCREMENT"),
+    ("CREATE TYPE", "TEXT with CHECK (x IN ('a', 'b'))"),
+    ("ALTER COLUMN", "a new table, copy the rows, drop the old table, and rename the new one"),
+    ("ON DUPLICATE KEY", "ON CONFLICT (key) DO UPDATE"),
+];
+
+/// Types of columns, and what is wrong with them.
+const TYPES: [(&str, &str); 4] = [
+    (
+        "SERIAL|BIGSERIAL|SMALLSERIAL",
+        "numbers no rows, so they get NULL. Write INTEGER PRIMARY KEY",
+    ),
+    (
+        "DECIMAL|NUMERIC|MONEY",
+        "keeps numbers as floats. For exact money, write TEXT COLLATE decimal",
+    ),
+    ("UUID|JSONB|STRING|CITEXT", "turns a text such as '007' into a number. Write TEXT"),
+    ("TIMESTAMPTZ", "converts no zones, and compares texts. Write TEXT, and store times in UTC"),
+];
+const CAST_TO_NUMBER: &str =
+    "DATE|DATETIME|TIME|TIMESTAMP|TIMESTAMPTZ|INTERVAL|UUID|JSON|JSONB|BOOL|BOOLEAN";
+
+fn fits(token: &Token<'_>, alternatives: &str) -> bool {
+    alternatives.split('|').any(|it| token.is(&[it]))
+}
+
+fn begins_with(tokens: &[Token<'_>], pattern: &str) -> bool {
+    let mut tokens = tokens.iter();
+    pattern.split(' ').all(|it| tokens.next().is_some_and(|token| fits(token, it)))
+}
+
+fn tails<'a>(all: &'a [Token<'a>]) -> impl Iterator<Item = &'a [Token<'a>]> {
+    (0..all.len()).map(|at| &all[at..])
+}
+
+/// Adds advice to the error of a statement that SQLite could not prepare.
+pub(crate) fn add(detail: &mut String, statement: &str) {
+    if detail.starts_with("cannot VACUUM") {
+        detail.push_str(". Leave it out: new rows use the free pages again");
+    }
+    if detail.contains('\u{a0}') {
+        detail.push_str(
+            ". It has a non-breaking space, as in text from a web page. Write a plain one",
+        );
+    }
+    let is_unknown_function =
+        detail.starts_with("no such function") || detail.starts_with("unknown function");
+    if !is_unknown_function
+        && !detail.ends_with("syntax error")
+        && !detail.starts_with("unrecognized token")
+    {
+        return;
+    }
+    let mut all: Vec<_> = code(statement).collect();
+    // The type of a cast looks like a parameter.
+    all.iter_mut().filter(|it| it.text.starts_with(':')).for_each(|it| it.text = ":");
+    let found =
+        FOR_ERRORS.iter().find(|(pattern, _)| tails(&all).any(|it| begins_with(it, pattern)));
+    if let Some((_, advice)) = found {
+        detail.extend([". In SQLite, write ", advice]);
+    } else if is_unknown_function {
+        detail.push_str(". SQL cannot call the code of an application: compute the value in a command or a timer");
+    }
+}
+
+/// Returns what has another meaning in SQLite than its author may think, at the beginning of these tokens.
+fn in_expression(tokens: &[Token<'_>]) -> Option<&'static str> {
+    let is_cast = |it: &Token<'_>| it.kind == Kind::Word && it.text.starts_with('$');
+    if matches!(tokens, [a, b, ..] if is_cast(a) && b.is(&[":"])) {
+        Some("a cast of a parameter, such as $1::int, does nothing. Write CAST($1 AS INTEGER)")
+    } else if begins_with(tokens, &format!("AS {CAST_TO_NUMBER} )")) {
+        Some(
+            "CAST to a type such as DATE, UUID or BOOLEAN gives a number. Write date(x), CAST(x AS TEXT) or x <> 0",
+        )
+    } else {
+        None
+    }
+}
+
+/// What the runs of this process have shown. A process serves one program.
+static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+const MAX_TOLD: usize = 100;
+
+/// Logs a warning for the program's author, once.
+pub(crate) fn warn_once(warning: &str) {
+    let (warning, mut told) = (one_line(warning), locked(&TOLD));
+    if told.len() < MAX_TOLD && told.insert(warning.clone()) {
+        tracing::warn!("{warning}");
+    }
+}
+
+/// Returns what [`warn_once`] has logged.
+pub(crate) fn told() -> Vec<String> {
+    locked(&TOLD).iter().cloned().collect()
+}
+
+pub(super) fn warn_of_statement(statement: &str) {
+    if !statement.contains("::") && !super::tokens::has_word(statement, "cast") {
+        return;
+    }
+    let all: Vec<_> = code(statement).collect();
+    for habit in tails(&all).filter_map(in_expression) {
+        warn_once(&format!("in a statement of the program, {habit}"));
+    }
+}
+
+fn in_definition(tokens: &[Token<'_>]) -> Option<String> {
+    if begins_with(tokens, "DEFAULT NOW") || begins_with(tokens, "DEFAULT ( now (") {
+        return Some("a default of now gives no time. Write DEFAULT CURRENT_TIMESTAMP".to_owned());
+    } else if begins_with(tokens, "DEFAULT ( gen_random_uuid|uuid_generate_v4|uuid (") {
+        return Some(
+            "a default cannot make a UUID. Write DEFAULT (lower(hex(randomblob(16))))".to_owned(),
+        );
+    }
+    let [before, column, kind, rest @ ..] = tokens else { return None };
+    if !fits(before, "(|,|ADD|COLUMN") || column.kind == Kind::Sign || fits(column, "COLUMN|KEY") {
+        return None;
+    }
+    let fault = if rest.first().is_some_and(|it| it.text == "[]") {
+        "is no array. Write TEXT, and store a list as JSON"
+    } else {
+        TYPES.iter().find(|(kinds, _)| fits(kind, kinds))?.1
+    };
+    Some(format!("the type {} of the column {} {fault}", kind.text, column.unquoted()))
+}
+
+/// Returns a warning for each habit in a migration.
+pub(crate) fn for_migration(sql: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for statement in statements(sql) {
+        let is_of_rows = code(statement).take(4).any(|it| it.is(&["INSERT", "REPLACE"]));
+        // The rows of a dump would take long.
+        if is_of_rows && !super::tokens::has_word(statement, "cast") {
+            continue;
+        }
+        let all: Vec<_> = code(statement).collect();
+        found.extend(tails(&all).filter_map(in_expression).map(str::to_owned));
+        if begins_with(&all, "CREATE|ALTER TABLE") {
+            found.extend(tails(&all).filter_map(in_definition));
+        }
+    }
+    found.dedup();
+    found
+}

@@ -1,0 +1,326 @@
+//! Snapshots, restores and comparisons. Commands go on while another thread reads the tables.
+//!
+//! A snapshot is a file of SQLite, and then the byte [`KIND`]. It is a [copy of the rows](super::vacuum), with their rowids, so it has nothing
+//! that was deleted. Its pages are checked on each part of that way. Tables without checksums are copied page by page, because
+//! a copy of their rows could hide damage.
+
+use std::fs::{self, File};
+use std::io::{self, Cursor, Read, Seek, Write};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::thread::{Builder, JoinHandle};
+
+use checked_pages::Pages;
+use protocol::large_file;
+use rusqlite::Connection;
+use rusqlite::backup::{Backup, StepResult};
+use rustix::fs::{FallocateFlags, fallocate};
+
+use super::checksum::{self, Checked};
+use super::vacuum::{SYNC_BYTES, TEMPORARY, Temporary, Vacuum, sync_and_rest};
+use super::{Storage, file::create_or_check};
+use crate::machine::{
+    Comparable, Equality, MachineError, NoSnapshot, RestoreFailure, cannot_store, no_restore,
+};
+use crate::tables::reads::Database;
+use crate::tables::reads::wal;
+use crate::tables::sql::{Sql, failure, free_bytes, functions, is_damage};
+
+/// The snapshots of programs that own their state end with other bytes.
+pub const KIND: &[u8] = b"T";
+const RESTORED: &str = "copy-restored";
+/// The tables as they were when they last could not repeat a result.
+pub(crate) const DIFFERED: &str = "differed.sqlite";
+/// Setting tables aside takes two copies, and the snapshot that then replaces them takes three.
+const COPIES_FOR_REPAIR: u64 = 5;
+
+const SYNC_PAGES: i32 = 1024;
+
+type Stream = Box<dyn Read + Send>;
+type Reading = Box<dyn FnOnce(&Sql, &Database) -> rusqlite::Result<io::Result<Stream>> + Send>;
+
+/// Keeps the present state readable. Its stream is made at the first read, which is on another thread.
+#[allow(clippy::large_enum_variant, reason = "each one has a box of its own")]
+enum Pinned {
+    Rows(Vacuum, Arc<Database>),
+    Waiting { sql: Sql, database: Arc<Database>, read: Reading, _copying: Arc<()> },
+    Read(Stream),
+}
+
+impl Read for Pinned {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let stream = match std::mem::replace(self, Self::Read(Box::new(io::empty()))) {
+            Self::Read(stream) => Ok(stream),
+            Self::Rows(vacuum, database) => match vacuum.finish() {
+                Ok(copy) => Ok(Box::new(Checked::new(ReadOnce::of(&copy)).chain(KIND)) as Stream),
+                Err(MachineError::Damaged { what, .. }) => {
+                    Err(database.damage.get_or_init(|| what).clone())
+                }
+                Err(error) => Err(error.to_string()),
+            },
+            Self::Waiting { sql, database, read, _copying } => {
+                let note = |error: rusqlite::Error| {
+                    if is_damage(&error) {
+                        database.damage.get_or_init(|| error.to_string());
+                    }
+                    Err(io::Error::other(error))
+                };
+                read(&sql, &database).unwrap_or_else(note).map_err(|it| it.to_string())
+            }
+        };
+        let mut stream = stream.unwrap_or_else(|why| Box::new(Unreadable(why)));
+        let outcome = stream.read(buffer);
+        *self = Self::Read(stream);
+        outcome
+    }
+}
+
+/// Gives the disk back what has been read. At the end, that would hold up the syncs of the log.
+struct ReadOnce {
+    file: Arc<File>,
+    read: u64,
+    freed: u64,
+}
+
+impl ReadOnce {
+    /// The open file keeps its content when it loses its name.
+    fn of(copy: &Temporary) -> Self {
+        Self { file: Arc::clone(&copy.file), read: 0, freed: 0 }
+    }
+}
+
+impl Read for ReadOnce {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let bytes = self.file.read(buffer)?;
+        self.read += bytes as u64;
+        while self.read >= self.freed + SYNC_BYTES {
+            // Not every file system can do it.
+            _ = fallocate(
+                &*self.file,
+                FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+                self.freed,
+                SYNC_BYTES,
+            );
+            self.freed += SYNC_BYTES;
+        }
+        Ok(bytes)
+    }
+}
+
+pub(super) fn remove_temporary(directory: &Path) {
+    for item in fs::read_dir(directory).into_iter().flatten().flatten() {
+        if item.file_name().to_string_lossy().starts_with(TEMPORARY) {
+            drop(large_file::remove(&item.path()));
+        }
+    }
+}
+
+/// Calls `between` after each [`SYNC_BYTES`].
+fn copy_pages(
+    from: &Connection,
+    to: &mut Connection,
+    between: impl Fn() -> io::Result<()>,
+) -> rusqlite::Result<()> {
+    let failure =
+        |code, text| rusqlite::Error::SqliteFailure(rusqlite::ffi::Error::new(code), text);
+    let backup = Backup::new(from, to)?;
+    loop {
+        let step = backup.step(SYNC_PAGES)?;
+        if step == StepResult::Done {
+            return Ok(());
+        } else if step != StepResult::More {
+            return Err(failure(libsqlite3_sys::SQLITE_BUSY, None));
+        }
+        between().map_err(|it| failure(libsqlite3_sys::SQLITE_IOERR, Some(it.to_string())))?;
+    }
+}
+
+/// For tables without checksums.
+fn snapshot_of_pages(sql: &Sql, database: &Database) -> rusqlite::Result<io::Result<Stream>> {
+    let temporary = match Temporary::beside(&database.path) {
+        Ok(temporary) => temporary,
+        Err(error) => return Ok(Err(error)),
+    };
+    let mut copy = Connection::open(&temporary.path)?;
+    copy.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")?;
+    copy_pages(&sql.db, &mut copy, || sync_and_rest(&temporary.file))?;
+    sql.roll_back()?;
+    copy.execute_batch("PRAGMA journal_mode = DELETE")?;
+    functions::add_pure(&copy)?;
+    // Damage must not spread to the other nodes.
+    checksum::check_structure(&copy, "quick_check")?;
+    Ok(Ok(Box::new(ReadOnce::of(&temporary).chain(KIND))))
+}
+
+fn stream_of(sum: u64) -> Stream {
+    Box::new(Cursor::new(sum.to_le_bytes()))
+}
+
+impl Storage {
+    fn pin(&self, read: Reading) -> Stream {
+        let pinned = self.database.connect(None).and_then(|sql| {
+            sql.db.execute_batch("BEGIN")?;
+            sql.db.query_row("SELECT 1 FROM outrigger_position", [], |_| Ok(()))?;
+            Ok(sql)
+        });
+        match pinned {
+            Ok(sql) => Box::new(Pinned::Waiting {
+                sql,
+                database: Arc::clone(&self.database),
+                read,
+                _copying: Arc::clone(&self.database.copying),
+            }),
+            Err(error) => Box::new(Unreadable(error.to_string())),
+        }
+    }
+
+    fn pin_snapshot(&self) -> Stream {
+        if self.pages.is_none() {
+            return self.pin(Box::new(snapshot_of_pages));
+        }
+        match Vacuum::begin(&self.database, sync_and_rest) {
+            Ok(vacuum) => Box::new(Pinned::Rows(vacuum, Arc::clone(&self.database))),
+            Err(error) => Box::new(Unreadable(error.to_string())),
+        }
+    }
+
+    pub(crate) fn snapshot(&self) -> Stream {
+        self.conversion.wants_snapshot.set(false);
+        self.pin_snapshot()
+    }
+
+    /// Keeps a copy for the operator, because a snapshot will replace these tables. That must not wait for it.
+    pub(crate) fn set_aside(&mut self) {
+        if !self.is_scratch && self.aside.as_ref().is_none_or(JoinHandle::is_finished) {
+            self.aside = self.copy_aside();
+        }
+    }
+
+    fn copy_aside(&self) -> Option<JoinHandle<()>> {
+        let path = &self.database.path;
+        let needed = COPIES_FOR_REPAIR * path.metadata().ok()?.len();
+        if free_bytes(path).is_some_and(|free| free < needed) {
+            tracing::warn!("the disk has no room to keep the tables that differ");
+            return None;
+        }
+        let (mut tables, kept) = (self.pin_snapshot(), path.with_file_name(DIFFERED));
+        let temporary = path.with_file_name(format!("{TEMPORARY}{DIFFERED}"));
+        let mut keep = move || {
+            let mut copy = File::create(&temporary)?;
+            let written = io::copy(&mut tables, &mut copy)
+                .and_then(|bytes| copy.set_len(bytes - KIND.len() as u64))
+                .and_then(|()| copy.sync_all())
+                .and_then(|()| fs::rename(&temporary, &kept));
+            written.map(|()| kept.clone()).inspect_err(|_| drop(large_file::remove(&temporary)))
+        };
+        let work = move || match keep() {
+            Ok(file) => tracing::warn!(file = %file.display(), "the tables that differ are kept"),
+            Err(error) => tracing::warn!(%error, "cannot keep the tables that differ"),
+        };
+        Builder::new().name("set aside".to_owned()).spawn(work).ok()
+    }
+
+    pub(crate) fn comparable(&self) -> Comparable {
+        let saved = if self.can_convert() {
+            let examine = self.conversion.examination();
+            self.pin(Box::new(|sql, _| examine(sql).map(stream_of).map(Ok)))
+        } else {
+            self.pin(Box::new(|sql, _| checksum::of_rows(sql).map(stream_of).map(Ok)))
+        };
+        Comparable { saved, equality: Equality::Bytes }
+    }
+
+    pub(crate) fn restored(&self) -> PathBuf {
+        self.database.path.with_file_name(RESTORED)
+    }
+
+    pub(crate) fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
+        self.abandon_restore();
+        self.restoring = Some(File::create_new(self.restored()).map_err(cannot_store)?);
+        Ok(())
+    }
+
+    pub(crate) fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
+        let file = self.restoring.as_mut().ok_or_else(no_restore)?;
+        let before = file.stream_position().map_err(cannot_store)?;
+        file.write_all(bytes).map_err(cannot_store)?;
+        let is_due = (before + bytes.len() as u64) / SYNC_BYTES > before / SYNC_BYTES;
+        let sync = if self.is_scratch { sync_and_rest } else { File::sync_data };
+        if is_due { sync(file).map_err(cannot_store) } else { Ok(()) }
+    }
+
+    /// Ends the writes of a restore, and opens the received file. The inner error says that it cannot be used.
+    pub(crate) fn received(&mut self) -> Result<Result<Sql, MachineError>, RestoreFailure> {
+        let file = self.restoring.take().ok_or_else(no_restore)?;
+        if cut_kind(file).map_err(cannot_store)? {
+            return Ok(self.open_received());
+        }
+        let reason =
+            "this program has tables, but the state is of one that has none. Begin a new cluster";
+        Err(RestoreFailure::BadSnapshot(reason.to_owned()))
+    }
+
+    fn open_received(&self) -> Result<Sql, MachineError> {
+        let doing = "reading a snapshot";
+        let sql = Sql::existing(&self.restored()).map_err(failure(doing))?;
+        sql.db.execute_batch("PRAGMA synchronous = OFF").map_err(failure(doing))?;
+        // A trial checks only the pages that it reads.
+        if create_or_check(&sql, &self.restored())?.is_some() && !self.is_scratch {
+            let file = File::open(self.restored()).map_err(MachineError::storage(doing))?;
+            io::copy(&mut Checked::new(file), &mut io::sink())
+                .map_err(|error| MachineError::Damaged { doing, what: error.to_string() })?;
+        }
+        Ok(sql)
+    }
+
+    /// Copies the received file into the database, as one transaction. So a query that runs can end. Returns `false`
+    /// for one of another format, which has to replace the database. So does that of a trial, which spares two copies.
+    pub(crate) fn copy_received(
+        &mut self,
+        received: Sql,
+        writer: &mut Sql,
+    ) -> Result<bool, RestoreFailure> {
+        let doing = "restoring the tables";
+        self.conversion.forget();
+        let is_other_format = Pages::of(&self.restored()).is_some() != self.pages.is_some();
+        if is_other_format || self.is_scratch && Arc::strong_count(&self.database) == 1 {
+            return Ok(false);
+        }
+        writer.stop_guarding_dates().map_err(failure(doing))?;
+        let copied = copy_pages(&received.db, &mut writer.db, || Ok(()));
+        match copied.or_else(|error| writer.note_schema().and(Err(error))).map_err(failure(doing)) {
+            Err(error) if error.is_disk_full() => return Err(RestoreFailure::CannotStore(error)),
+            outcome => outcome?,
+        }
+        drop(received);
+        wal::copy_after_restore(writer);
+        Ok(true)
+    }
+
+    pub(crate) fn abandon_restore(&mut self) {
+        self.restoring = None;
+        for end in ["", "-journal"] {
+            drop(large_file::remove(
+                &self.database.path.with_file_name(format!("{RESTORED}{end}")),
+            ));
+        }
+    }
+}
+
+/// Leaves the file of SQLite that a snapshot begins with. Returns whether it is a snapshot of tables.
+#[allow(clippy::needless_pass_by_value, reason = "SQLite opens it after it is closed")]
+pub(crate) fn cut_kind(file: File) -> io::Result<bool> {
+    let (end, mut kind) = (file.metadata()?.len().saturating_sub(1), [0]);
+    let has_tables = file.read_exact_at(&mut kind, end).is_ok() && kind == KIND;
+    if has_tables { file.set_len(end).map(|()| true) } else { Ok(false) }
+}
+
+/// A stream that fails when it is read. An error of `Machine::snapshot` would end the process.
+struct Unreadable(String);
+
+impl Read for Unreadable {
+    fn read(&mut self, _buffer: &mut [u8]) -> io::Result<usize> {
+        Err(io::Error::other(NoSnapshot(format!("cannot copy the tables: {}", self.0))))
+    }
+}

@@ -1,0 +1,82 @@
+//! The file of the tables: its format, and its replacement by another file.
+//!
+//! A file is replaced in two steps, because its WAL would damage the new one. The new file first gets the
+//! name [`NEXT`], and from then on it counts. Queries that run meanwhile end on the old file.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::sync::Arc;
+
+use checked_pages::Pages;
+use rusqlite::Connection;
+
+use crate::files::sync_directory;
+use crate::machine::{LogId, MachineError};
+use crate::tables::sql::{FILE, Sql, failure};
+
+/// The formats, as `user_version`. The second has the same tables, and a checksum in each page.
+pub(super) const UNCHECKED: u32 = 1;
+pub(super) const CHECKED: u32 = 2;
+/// "Otrg".
+const APPLICATION_ID: u32 = 0x4f74_7267;
+const SCHEMA: &str = include_str!("schema.sql");
+const NEXT: &str = "next.sqlite";
+
+/// New tables have the first format, because the cluster may have nodes that know no other.
+/// Returns their pages, if these have checksums.
+pub(crate) fn create_or_check(sql: &Sql, path: &Path) -> Result<Option<Arc<Pages>>, MachineError> {
+    let doing = "opening the tables";
+    let format = sql.db.pragma_query_value(None, "user_version", |row| row.get(0));
+    match (format.map_err(failure(doing))?, Pages::of(path)) {
+        (0, None) => create(&sql.db).map(|()| None).map_err(failure(doing)),
+        (UNCHECKED, pages @ None) | (CHECKED, pages @ Some(_)) => Ok(pages),
+        (format @ ..=CHECKED, _) => {
+            let what = format!("the header of the file does not fit its format {format}");
+            Err(MachineError::Damaged { doing, what })
+        }
+        (format, _) => Err(MachineError::UnknownFormat(format!(
+            "the tables have format {format}, and this release reads up to format {CHECKED}. Use a newer one"
+        ))),
+    }
+}
+
+/// Adds the node's tables to a new file, or to the copy of an export.
+pub(crate) fn create(db: &Connection) -> rusqlite::Result<()> {
+    let marks =
+        format!("PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {UNCHECKED}");
+    db.execute_batch(&format!("BEGIN; {SCHEMA} {marks}; COMMIT"))
+}
+
+/// Lets a closed file in the same directory take the place of the present one, durably.
+pub(super) fn replace_by(new: &Path) -> io::Result<()> {
+    let directory = new.with_file_name("");
+    File::open(new)?.sync_all()?;
+    fs::rename(new, directory.join(NEXT))?;
+    sync_directory(&directory)?;
+    finish_replacement(&directory)
+}
+
+/// Call it before the tables are opened.
+pub(super) fn finish_replacement(directory: &Path) -> io::Result<()> {
+    if !fs::exists(directory.join(NEXT))? {
+        return Ok(());
+    }
+    // The file goes first: a connection to a file that is gone leaves the names of the others alone.
+    for end in [""].into_iter().chain(checked_pages::COMPANIONS) {
+        match fs::remove_file(directory.join(format!("{FILE}{end}"))) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            Ok(()) | Err(_) => {}
+        }
+    }
+    sync_directory(directory)?;
+    fs::rename(directory.join(NEXT), directory.join(FILE))?;
+    sync_directory(directory)
+}
+
+pub(crate) fn store_position(sql: &Sql, applied: LogId, time_ms: u64) -> rusqlite::Result<()> {
+    let values = [applied.term, applied.index, time_ms].map(u64::cast_signed);
+    sql.own("UPDATE outrigger_position SET term = ?, entry = ?, time_ms = ?")?
+        .execute(values)
+        .map(drop)
+}

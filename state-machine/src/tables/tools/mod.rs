@@ -1,0 +1,6 @@
+//! What runs outside of a node: in the tests of a program, and in the command `outrigger`.
+
+pub(super) mod export;
+pub(crate) mod simulation;
+pub(crate) mod sources;
+mod test_connection;

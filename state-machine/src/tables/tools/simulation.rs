@@ -1,0 +1,332 @@
+//! Tables for the tests of a program: the code of a node, without a cluster.
+//!
+//! The test is the program, too. Both sides write lines of JSON. The test gives an [`Order`]. It then
+//! gets requests as a program does, and at last a line with `done`.
+
+use std::cell::RefCell;
+use std::io::{self, BufRead, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use protocol::client::MAX_COMMAND_BYTES;
+use protocol::machine::agenda::MAX_EFFECT_BYTES;
+use protocol::machine::timers::{MAX_LISTED, Selection};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use super::{export, test_connection};
+use crate::machine::{CommandResult, Effect, Entry, Event, MachineError, Position};
+use crate::tables::entries::{Fault, Tables};
+use crate::tables::reads::Reader;
+use crate::tables::schema::Declaration;
+use crate::tables::sql::{Failure, Journal};
+use crate::tables::work::{
+    Broken, End, MAX_LINE_BYTES, Remarks, Reply, Rules, Run, Said, error_reply, request, workflows,
+};
+
+/// A debugger may hold the test.
+const LIMIT: Duration = Duration::from_hours(1);
+/// Most entries for timers at one time. More mean that timers set timers without a delay.
+const MAX_WAKES: usize = 10_000;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Order {
+    /// Begins with the file of `outrigger export`. It comes before `Start`.
+    Load(PathBuf),
+    /// With the field of `hello`, and the first time.
+    Start(Value, u64),
+    Submit(String),
+    /// A command, and its caller.
+    Signed(String, String),
+    Query(String),
+    /// Describes the workflow with this id.
+    Workflow(String),
+    /// Lets this many milliseconds pass.
+    Advance(u64),
+    /// Ends an effect.
+    Finish(Box<Event>),
+    /// A statement of the [connection for tests](test_connection), and its values.
+    Execute(String, Vec<Box<RawValue>>),
+}
+
+struct Test<R, W> {
+    input: RefCell<R>,
+    output: RefCell<W>,
+}
+
+impl<R: BufRead, W: Write> Test<R, W> {
+    fn write(&self, members: &[u8]) -> io::Result<()> {
+        let mut output = self.output.borrow_mut();
+        output.write_all(&[b"{", members, b"}\n"].concat()).and_then(|()| output.flush())
+    }
+
+    fn read(&self) -> io::Result<String> {
+        let mut line = String::new();
+        self.input.borrow_mut().read_line(&mut line).map(|_| line)
+    }
+
+    fn converse(&self, run: &Run<'_>, reply: &mut Reply<'_>) -> io::Result<End> {
+        self.write(&request(run))?;
+        let mut is_too_long = false;
+        loop {
+            let line = self.read()?;
+            let mut said: Said = serde_json::from_str(&line)?;
+            is_too_long |= line.len() > MAX_LINE_BYTES;
+            // A node ends the program. A test must get a reply to its request, and end its run.
+            if is_too_long {
+                if said.ask.is_none() {
+                    return Ok(End::Failed(Broken::TooLong.to_string()));
+                }
+                let error = error_reply("SqlError", &Broken::TooLong.to_string());
+                let members = said.answer(Instant::now() + LIMIT, &mut |_| error.clone());
+                self.write(&members.unwrap_or(error))?;
+                continue;
+            }
+            let remarks = Remarks { refusal_data: said.data.take(), ..Remarks::default() };
+            match said.answer(Instant::now() + LIMIT, reply) {
+                Ok(members) => self.write(&members)?,
+                Err(end) => {
+                    drop(run.remarks.set(remarks));
+                    return Ok(end);
+                }
+            }
+        }
+    }
+}
+
+impl<R: BufRead, W: Write> Rules for Test<R, W> {
+    fn run(&self, run: &Run<'_>, _: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
+        self.converse(run, reply).map_err(|error| Broken::Other(error.to_string()))
+    }
+}
+
+struct Simulation<'a> {
+    rules: &'a dyn Rules,
+    tables: Tables,
+    time_ms: u64,
+}
+
+impl Simulation<'_> {
+    fn obey(&mut self, order: Order) -> Result<CommandResult, MachineError> {
+        if !self.tables.sql.db.is_autocommit() && !matches!(order, Order::Execute(..)) {
+            return Err(failed(
+                "the connection of this test has a transaction open. Commit it first",
+            ));
+        }
+        match order {
+            Order::Submit(text) | Order::Signed(text, _) | Order::Query(text)
+                if text.len() > MAX_COMMAND_BYTES =>
+            {
+                let why =
+                    format!("too large: {} bytes; the limit is {MAX_COMMAND_BYTES}", text.len());
+                Ok(CommandResult::Refused(why.into()))
+            }
+            Order::Execute(text, values) => {
+                let values: Vec<_> = values.iter().map(|it| &**it).collect();
+                let members =
+                    match test_connection::run(&self.tables.sql, &text, &values, self.time_ms) {
+                        Ok(members) => members,
+                        Err(Failure::Rejected { kind, detail, .. }) => error_reply(kind, &detail),
+                        Err(Failure::TimeIsOver) => {
+                            return Err(failed("the statement was interrupted"));
+                        }
+                        Err(Failure::Machine(error)) => return Err(failed(error)),
+                    };
+                Ok(CommandResult::Done([b"{", &members[..], b"}"].concat().into()))
+            }
+            Order::Load(file) => {
+                let cannot =
+                    |error| failed(format!("cannot begin with {}: {error}", file.display()));
+                let copy = self.tables.database().path.with_file_name("copy-export");
+                let loaded = export::copy_for_test(&file, &copy)
+                    .and_then(|()| Ok(self.tables.replace_file(&copy)?));
+                loaded.map(|()| CommandResult::Skipped).map_err(cannot)
+            }
+            Order::Start(tables, time_ms) => {
+                let declaration = Declaration::read(None, &tables).map_err(failed)?;
+                self.time_ms = self.time_ms.max(time_ms).max(1);
+                if let Some(unfit) =
+                    self.tables.first_unfit(self.rules, &declaration, 0).map_err(failed)?
+                {
+                    return Err(failed(unfit));
+                }
+                let earlier = Arc::clone(&self.tables.declaration);
+                self.tables.serve(Arc::new(declaration))?;
+                if let Err(error) = self.apply(Entry::with_event(&Event::default(), 0)) {
+                    // As a cluster goes back.
+                    return self.tables.serve(earlier).and(Err(error));
+                }
+                // As in a cluster, the workflows that have failed go on with the new version.
+                let select = "SELECT entry || '-' || number FROM outrigger_work WHERE workflow IS NOT NULL AND at_ms IS NULL ORDER BY entry, number";
+                for id in self.tables.sql.texts(select).map_err(failed)? {
+                    self.apply(Entry::with_event(&Event::retry(&id), 0))?;
+                }
+                Ok(CommandResult::Skipped)
+            }
+            Order::Workflow(id) => {
+                let found = workflows::describe(&self.tables.sql, &id).map_err(failed)?;
+                Ok(found.map_or(CommandResult::Skipped, |it| CommandResult::Done(it.into())))
+            }
+            Order::Submit(command) => self.apply(Entry::with_command(command)),
+            Order::Signed(command, caller) => {
+                self.tables.callers =
+                    [(self.tables.applied().index + 1, &*caller)].into_iter().collect();
+                let result = self.apply(Entry::with_command(command));
+                self.tables.callers = crate::machine::Callers::default();
+                result
+            }
+            Order::Query(query) => {
+                let mut reader = Reader::new(Arc::clone(self.tables.database()), 0);
+                reader.limit = LIMIT;
+                let program = (self.rules, &*self.tables.declaration);
+                reader
+                    .answer(program, query.as_bytes(), self.time_ms, Instant::now())
+                    .map_err(failed)
+            }
+            Order::Advance(ms) => self.advance(self.time_ms.saturating_add(ms)),
+            Order::Finish(event) => self.finish(*event),
+        }
+    }
+
+    /// Does with the end of an effect what its node and the leader do.
+    fn finish(&mut self, mut event: Event) -> Result<CommandResult, MachineError> {
+        let effects = self.tables.effects(Position::default(), usize::MAX)?;
+        if let Some(effect) =
+            effects.into_iter().find(|it| Some(id_for_receiver(it)) == event.effect.as_deref())
+        {
+            let terms =
+                self.tables.terms_of_effect(Position::of(&effect.id).unwrap_or_default(), 1, 0)?;
+            match event.result.as_deref().and_then(|it| terms.long_result(it)) {
+                Some(why) if terms.has_reader => {
+                    return Err(failed(format!(
+                        "the effect {} has happened, but {why}",
+                        effect.name
+                    )));
+                }
+                Some(_) => event.result = None,
+                None => {}
+            }
+            event.effect = Some(effect.id);
+        }
+        if let Some(error) = &mut event.error {
+            error.truncate(error.floor_char_boundary(MAX_EFFECT_BYTES));
+        }
+        self.apply(Entry::with_event(&event, 0))
+    }
+
+    /// Each timer fires at its own time.
+    fn advance(&mut self, end_ms: u64) -> Result<CommandResult, MachineError> {
+        let mut wakes = 0;
+        while let Some(at_ms) = self.tables.agenda().wake_at_ms.filter(|at_ms| *at_ms <= end_ms) {
+            (wakes, self.time_ms) =
+                if at_ms > self.time_ms { (0, at_ms) } else { (wakes + 1, self.time_ms) };
+            if wakes > MAX_WAKES {
+                return Err(failed("time cannot pass: timers keep setting timers without a delay"));
+            }
+            self.apply(Entry::with_event(&Event::default(), 0))?;
+        }
+        self.time_ms = end_ms;
+        Ok(CommandResult::Skipped)
+    }
+
+    fn apply(&mut self, mut entry: Entry) -> Result<CommandResult, MachineError> {
+        entry.header.time_ms = self.time_ms;
+        // As on a leader, so that the writes of a run have their limit.
+        self.tables.sql.journal.replace(Some(Journal::new(self.time_ms, self.tables.level)));
+        let applied = self.tables.apply(self.rules, &[entry]);
+        self.tables.sql.journal.take();
+        match applied {
+            Ok(mut results) => self.plan().map(|()| results.remove(0)),
+            Err(
+                Fault::Command { text: reason, .. }
+                | Fault::Program { reason, .. }
+                | Fault::Migration { reason, .. },
+            ) => Err(failed(reason)),
+            Err(Fault::Machine(error)) => Err(error),
+        }
+    }
+
+    /// Wakes the workflows for which their entry had no time. A test must not depend on that limit.
+    fn catch_up(&mut self) -> Result<(), MachineError> {
+        let select = "SELECT 'yes' FROM outrigger_work WHERE at_ms IS NOT NULL AND workflow IS NOT NULL AND step IS NULL LIMIT 1";
+        for _ in 0..MAX_WAKES {
+            let sql = &self.tables.sql;
+            let is_due = self.tables.agenda().wake_at_ms.is_some_and(|at_ms| at_ms <= self.time_ms);
+            if !(is_due && sql.has_workflows() && sql.db.is_autocommit())
+                || sql.texts(select).map_err(failed)?.is_empty()
+            {
+                return Ok(());
+            }
+            self.apply(Entry::with_event(&Event::default(), 0))?;
+        }
+        Err(failed("a workflow begins again and again without waiting for anything"))
+    }
+
+    /// Does what a leader does for schedules.
+    fn plan(&mut self) -> Result<(), MachineError> {
+        let mut event = Event::default();
+        event.plan = self.tables.timers(&Selection::default())?.plans.pop();
+        event.plan.is_some().then(|| self.apply(Entry::with_event(&event, 0))).transpose().map(drop)
+    }
+
+    fn report(&mut self, order: &str) -> Result<Value, MachineError> {
+        let result = self.obey(serde_json::from_str(order).map_err(failed)?)?;
+        self.catch_up()?;
+        let (kind, bytes) = match &result {
+            CommandResult::Done(bytes) => ("value", &bytes[..]),
+            CommandResult::Refused(bytes) => ("refused", &bytes[..]),
+            CommandResult::Skipped => ("value", &b"null"[..]),
+        };
+        let effects = self.tables.effects(Position::default(), usize::MAX)?;
+        // As text, so that no number changes.
+        let text = |it: &RawValue| it.get().to_owned();
+        let describe = |it: &Effect| {
+            let terms =
+                self.tables.terms_of_effect(Position::of(&it.id).unwrap_or_default(), 1, 0)?;
+            let (id, args, is_older) = (id_for_receiver(it), text(&it.data), terms.without_edition);
+            Ok(
+                json!({"id": id, "name": it.name, "time_ms": it.time_ms, "args": args, "without_edition": is_older, "is_cancelled": terms.is_withdrawn}),
+            )
+        };
+        let effects: Vec<_> = effects.iter().map(describe).collect::<Result<_, MachineError>>()?;
+        let failed = self.tables.timers(&Selection::first(0, MAX_LISTED))?.failed;
+        Ok(
+            json!({kind: String::from_utf8_lossy(bytes), "effects": effects, "failed": failed, "time_ms": self.time_ms}),
+        )
+    }
+}
+
+/// These tables have level 12 from their first entry on.
+fn id_for_receiver(effect: &Effect) -> &str {
+    effect.id.rsplit('-').next().unwrap_or_default()
+}
+
+fn failed(reason: impl std::fmt::Display) -> MachineError {
+    MachineError::Program(reason.to_string())
+}
+
+/// Serves one test until its input ends. The tables are in `directory`.
+///
+/// # Errors
+/// The directory or a pipe cannot be used.
+pub fn simulate_tables(
+    directory: &Path,
+    input: impl BufRead,
+    output: impl Write,
+) -> Result<(), MachineError> {
+    let test = Test { input: RefCell::new(input), output: RefCell::new(output) };
+    let tables = Tables::open(directory, 0, LIMIT)?;
+    let mut simulation = Simulation { rules: &test, time_ms: tables.time_ms, tables };
+    loop {
+        let order = test.read().map_err(failed)?;
+        if order.is_empty() {
+            return Ok(());
+        }
+        let done =
+            simulation.report(&order).unwrap_or_else(|error| json!({"error": error.to_string()}));
+        test.write(format!(r#""done":{done}"#).as_bytes()).map_err(failed)?;
+    }
+}

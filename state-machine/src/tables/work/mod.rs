@@ -1,0 +1,581 @@
+//! Timers, effects and [failed work](protocol::machine::timers) as rows, and what else a call of the program needs.
+//!
+//! | module | content |
+//! |---|---|
+//! | `run` | one call of the program, and what it may ask for |
+//! | `edits` | what operators write in place of a program |
+//! | `workflows` | their journals as rows, and their wake-ups |
+//! | `keys`, `same_json` | idempotency keys |
+//! | `causes` | the ids of effects, which are the same after a restore |
+//! | `numbers`, `stopwatch` | the calls and failures of each function; the slowest statement of a slow call |
+
+mod causes;
+pub(super) mod edits;
+pub(super) mod keys;
+pub(super) mod numbers;
+mod run;
+mod same_json;
+mod stopwatch;
+pub(super) mod workflows;
+
+use protocol::internal::EDITIONS_LEVEL;
+use protocol::internal::queues::MAX_AT_ONCE;
+use protocol::level::Level;
+use protocol::machine::agenda::MAX_WAITING_EFFECTS;
+use protocol::machine::inspection::WorkKind;
+use protocol::machine::timers::{Listing, Selection, Timer, Work};
+use rusqlite::types::FromSql;
+use rusqlite::{OptionalExtension, Result, Row, params};
+use serde_json::json;
+use serde_json::value::RawValue;
+
+pub(super) use self::run::{Answers, Kind, Ran, error_reply, is_mistake, seed, too_slow};
+pub(crate) use self::run::{
+    Broken, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run, Said, request,
+};
+use crate::machine::{Effect, Event, MachineError, Position};
+use crate::tables::sql::{Sql, Statement, failure};
+
+/// Longest text of a refusal (64 KiB).
+pub(super) const MAX_DETAIL_BYTES: usize = 64 << 10;
+/// Characters of the arguments that operators see.
+const SHOWN_CHARS: usize = 200;
+
+/// The limits of what the functions of a program send to each other, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sizes {
+    /// The arguments of a function, a message, or the result of a step.
+    pub(super) value: usize,
+    pub(super) journal: usize,
+}
+
+impl Sizes {
+    pub(super) fn of(sql: &Sql) -> Self {
+        if sql.has_editions() {
+            Self { value: 256 << 10, journal: 12 << 20 }
+        } else {
+            Self { value: 64 << 10, journal: 4 << 20 }
+        }
+    }
+
+    /// Returns why a journal cannot hold this result.
+    pub(super) fn long_result(self, result: &[u8]) -> Option<String> {
+        (result.len() > self.value).then(|| {
+            format!(
+                "its result has more than {} KiB as JSON: {} bytes. Keep the data in a table or a bucket, and return its key",
+                self.value >> 10,
+                result.len()
+            )
+        })
+    }
+}
+
+/// A call that no client has sent, taken out of its table.
+#[derive(Debug)]
+pub(super) struct Task {
+    pub(super) at: Position,
+    pub(super) name: String,
+    pub(super) args: Box<RawValue>,
+    /// The name of the effect that it follows, and its outcome.
+    pub(super) after: Option<(String, Box<RawValue>)>,
+    attempts: u32,
+    /// Of its schedule.
+    pub(super) rule: Option<String>,
+    at_ms: Option<i64>,
+    /// From level 12 on. That of an outcome is the id of its effect.
+    pub(super) cause: Option<String>,
+    /// The workflow that it wakes in place of a function, and the step whose time is then over.
+    pub(super) workflow: Option<(String, Option<u32>)>,
+}
+
+/// What an attempt at an effect must know beyond the effect.
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
+pub(crate) struct EffectTerms {
+    /// For its receiver, if that is not the id for operators.
+    pub(crate) id: Option<String>,
+    /// Whether it is given up if this try fails.
+    pub(crate) is_last_try: bool,
+    /// Whether its workflow no longer wants it.
+    pub(crate) is_withdrawn: bool,
+    /// Whether a workflow or an outcome function gets its result.
+    pub(crate) has_reader: bool,
+    /// From level 13 on. Below it, an effect with a result that cannot be used is given up.
+    pub(crate) level: Option<Level>,
+    /// Whether it is a step of a workflow that has begun without an edition.
+    pub(crate) without_edition: bool,
+    sizes: Sizes,
+}
+
+impl EffectTerms {
+    /// Returns why no function can get this result.
+    pub(crate) fn long_result(&self, result: &str) -> Option<String> {
+        self.sizes.long_result(result.as_bytes())
+    }
+}
+
+pub(super) struct NewEffect<'a> {
+    pub(super) name: &'a str,
+    pub(super) args: &'a RawValue,
+    pub(super) time_ms: u64,
+    pub(super) tries: Option<u32>,
+    pub(super) give_up_ms: Option<u64>,
+    pub(super) then: Option<&'a str>,
+    /// From level 12 on.
+    pub(super) id: Option<&'a str>,
+    /// The workflow and the step that wait for it.
+    pub(super) step: Option<(&'a str, u32)>,
+}
+
+pub(super) fn timer_id(Position(entry, number): Position) -> String {
+    format!("{entry}-{number}")
+}
+
+/// Returns the id for `raft` and operators. It ends with the id for the receiver. An effect from before level 12 has
+/// only this one, with the start of the cluster's id, so that receivers can tell clusters apart.
+pub(super) fn effect_id(cluster: u128, at: Position, id: Option<&str>) -> String {
+    id.map_or_else(
+        || format!("{}-{:08x}", timer_id(at), cluster >> 96),
+        |id| format!("{}-{id}", timer_id(at)),
+    )
+}
+
+/// Reads a column that the tables have only from some level on.
+pub(super) fn newer<T: FromSql>(row: &Row<'_>, column: usize) -> Result<Option<T>> {
+    if column < row.as_ref().column_count() { row.get(column) } else { Ok(None) }
+}
+
+/// Reads a workflow and a step.
+fn step_at(row: &Row<'_>, column: usize) -> Result<Option<(String, Option<u32>)>> {
+    let step = newer(row, column + 1)?;
+    Ok(newer(row, column)?.map(|workflow| (workflow, step)))
+}
+
+impl Task {
+    /// Returns the wake-up of a workflow.
+    pub(super) fn of_workflow(at: Position, name: &str, id: &str) -> Self {
+        let args = RawValue::from_string("{}".to_owned()).expect("it is JSON");
+        let (name, workflow) = (name.to_owned(), Some((id.to_owned(), None)));
+        Self {
+            at,
+            name,
+            args,
+            after: None,
+            attempts: 0,
+            rule: None,
+            at_ms: None,
+            cause: None,
+            workflow,
+        }
+    }
+
+    /// Reads a whole row of `outrigger_work`.
+    fn of(row: &Row<'_>) -> Result<Self> {
+        let effect: Option<String> = row.get(5)?;
+        let after = effect.map(|effect| json_at(row, 6).map(|it| (effect, it))).transpose()?;
+        Ok(Self {
+            at: position_of(row)?,
+            name: row.get(2)?,
+            args: json_at(row, 3)?,
+            after,
+            attempts: row.get(10)?,
+            rule: row.get(7)?,
+            at_ms: row.get(4)?,
+            cause: newer(row, 12)?,
+            workflow: step_at(row, 13)?,
+        })
+    }
+
+    pub(super) fn id(&self, cluster: u128) -> String {
+        if self.after.is_some() {
+            effect_id(cluster, self.at, self.cause.as_deref())
+        } else {
+            timer_id(self.at)
+        }
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.attempts > 0
+    }
+
+    /// Returns the cause of the work that its run at this time plans.
+    pub(super) fn find_cause(&mut self, sql: &Sql, time_ms: u64) -> Result<Option<String>> {
+        if self.cause.is_some() || !sql.has_workflows() {
+            return Ok(self.cause.clone());
+        }
+        // A schedule that an operator has fired early runs again at its time.
+        let Some(at_ms) =
+            self.at_ms.filter(|it| self.rule.is_some() && *it <= time_ms.cast_signed())
+        else {
+            return causes::first(sql, &format!("work {}", timer_id(self.at))).map(Some);
+        };
+        self.cause = Some(causes::first(sql, &format!("schedule {} {at_ms}", self.name))?);
+        Ok(self.cause.clone())
+    }
+
+    fn command(&self) -> String {
+        match &self.workflow {
+            Some((id, Some(step))) => {
+                return format!("{}: the workflow {id}, step {step}", self.name);
+            }
+            Some((id, None)) => return format!("{}: the workflow {id}", self.name),
+            None => {}
+        }
+        if let Some(rule) = &self.rule {
+            return format!("{}, at {rule}", self.name);
+        }
+        format!("{} {}", self.name, self.args.get().chars().take(SHOWN_CHARS).collect::<String>())
+    }
+
+    /// Describes its run at this entry.
+    pub(super) fn describe(
+        &self,
+        cluster: u128,
+        index: u64,
+        time_ms: u64,
+        error: Option<String>,
+    ) -> Work {
+        let mut work = Work::default();
+        (work.id, work.index, work.time_ms, work.error) = (self.id(cluster), index, time_ms, error);
+        work.effect = self.after.as_ref().map(|(effect, _)| effect.clone());
+        work.command = work.effect.is_none().then(|| self.command());
+        work.attempts = self.attempts.into();
+        work
+    }
+
+    /// Puts it back, as work that has failed at this entry.
+    pub(super) fn keep(&mut self, sql: &Sql, index: u64, time_ms: u64) -> Result<()> {
+        self.attempts = self.attempts.saturating_add(1);
+        let (effect, outcome) = self.after.as_ref().map(|(effect, it)| (effect, it.get())).unzip();
+        let ([entry, number], failed) = (key(self.at), [index, time_ms].map(u64::cast_signed));
+        let values = params![
+            entry,
+            number,
+            self.name,
+            self.args.get(),
+            effect,
+            outcome,
+            failed[0],
+            failed[1],
+            self.attempts
+        ];
+        let insert = "INSERT INTO outrigger_work (entry, number, name, args, effect, outcome, failed_entry, failed_ms, \
+                      attempts) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
+        sql.change(insert, values)?;
+        if sql.has_workflows() {
+            let update =
+                "UPDATE outrigger_work SET cause = ?, workflow = ? WHERE entry = ? AND number = ?";
+            sql.change(
+                update,
+                params![self.cause, self.workflow.as_ref().map(|it| &it.0), entry, number],
+            )?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn key(Position(entry, number): Position) -> [i64; 2] {
+    [entry, number].map(|it| it.try_into().unwrap_or(i64::MAX))
+}
+
+pub(super) fn number_at(row: &Row<'_>, column: usize) -> Result<u64> {
+    row.get(column).map(i64::cast_unsigned)
+}
+
+fn position_of(row: &Row<'_>) -> Result<Position> {
+    Ok(Position(number_at(row, 0)?, number_at(row, 1)?))
+}
+
+pub(super) fn json_at(row: &Row<'_>, column: usize) -> Result<Box<RawValue>> {
+    // Only damage can have changed it.
+    let damaged = rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_CORRUPT);
+    RawValue::from_string(row.get(column)?)
+        .map_err(|it| rusqlite::Error::SqliteFailure(damaged, Some(it.to_string())))
+}
+
+pub(super) fn add_timer(
+    sql: &Sql,
+    at: Position,
+    name: &str,
+    args: &RawValue,
+    at_ms: u64,
+    cause: Option<&str>,
+) -> Result<()> {
+    let [entry, number] = key(at);
+    if let Some(cause) = cause {
+        let insert = "INSERT INTO outrigger_work (entry, number, name, args, at_ms, cause) VALUES (?, ?, ?, ?, ?, ?)";
+        return sql
+            .change(insert, params![entry, number, name, args.get(), at_ms.cast_signed(), cause])
+            .map(drop);
+    }
+    let insert =
+        "INSERT INTO outrigger_work (entry, number, name, args, at_ms) VALUES (?, ?, ?, ?, ?)";
+    sql.change(insert, params![entry, number, name, args.get(), at_ms.cast_signed()]).map(drop)
+}
+
+/// Removes a timer, also one that has failed. Returns whether there was one.
+pub(super) fn cancel(sql: &Sql, at: Position) -> Result<bool> {
+    let delete = if sql.has_workflows() {
+        "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND coalesce(effect, rule, workflow) IS NULL"
+    } else {
+        "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND effect IS NULL AND rule IS NULL"
+    };
+    let [entry, number] = key(at);
+    Ok(sql.change(delete, params![entry, number])? > 0)
+}
+
+pub(super) fn next_due(sql: &Sql) -> Result<Option<u64>> {
+    let first = "SELECT at_ms FROM outrigger_work WHERE at_ms IS NOT NULL ORDER BY at_ms LIMIT 1";
+    let timer = sql.own(first)?.query_one([], |row| number_at(row, 0)).optional()?;
+    Ok(timer.into_iter().chain(workflows::next_deletion(sql)?).min())
+}
+
+/// Removes the next timer that is due at this entry. Those that the entry has set are last, and wait.
+/// `with_replays`: also one that only goes on with a workflow for which an earlier entry had no time. Otherwise it looks
+/// past as many of those as an entry would fire.
+pub(super) fn take_due(
+    sql: &Sql,
+    index: u64,
+    time_ms: u64,
+    with_replays: bool,
+) -> Result<Option<Task>> {
+    let first = if with_replays || !sql.has_workflows() {
+        "SELECT entry, number FROM outrigger_work WHERE at_ms <= ? ORDER BY at_ms, entry, number LIMIT 1"
+    } else {
+        "SELECT entry, number FROM (SELECT at_ms, entry, number, workflow, step FROM outrigger_work WHERE at_ms <= ? \
+         ORDER BY at_ms, entry, number LIMIT 1000) WHERE workflow IS NULL OR step IS NOT NULL LIMIT 1"
+    };
+    let first = sql.own(first)?.query_one([time_ms.cast_signed()], position_of).optional()?;
+    first.filter(|at| at.0 < index).map_or(Ok(None), |at| take(sql, at, false))
+}
+
+/// Removes a waiting timer, or failed work.
+pub(super) fn take(sql: &Sql, at: Position, has_failed: bool) -> Result<Option<Task>> {
+    let [entry, number] = key(at);
+    let delete = "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND (at_ms IS NULL) = ? RETURNING *";
+    sql.take_row(delete, params![entry, number, has_failed], Task::of)
+}
+
+pub(super) fn set_error(sql: &Sql, at: Position, error: Option<&str>) -> Result<()> {
+    let [entry, number] = key(at);
+    let update =
+        "UPDATE outrigger_work SET error = ? WHERE entry = ? AND number = ? AND at_ms IS NULL";
+    sql.change(update, params![error, entry, number]).map(drop)
+}
+
+/// The cluster's time was set back. What waits keeps its distance, and schedules are planned again.
+pub(super) fn set_back(sql: &Sql, back_ms: u64) -> Result<()> {
+    sql.change("DELETE FROM outrigger_work WHERE rule IS NOT NULL", &[])?;
+    for update in [
+        "UPDATE outrigger_work SET at_ms = max(at_ms - ?, 0) WHERE at_ms IS NOT NULL",
+        "UPDATE outrigger_effects SET give_up_ms = give_up_ms - ?",
+        "UPDATE outrigger_keys SET end_ms = end_ms - ?",
+    ] {
+        sql.change(update, params![back_ms.cast_signed()])?;
+    }
+    if sql.has_workflows() {
+        let update = "UPDATE outrigger_workflows SET delete_ms = max(delete_ms - ?, 1) WHERE delete_ms IS NOT NULL";
+        sql.change(update, params![back_ms.cast_signed()])?;
+    }
+    Ok(())
+}
+
+pub(super) fn list(sql: &Sql, cluster: u128, selection: &Selection) -> Result<Listing> {
+    let mut listing = Listing::default();
+    let count = |text| sql.own(text)?.query_one([], |row| number_at(row, 0));
+    // `raft` asks for failed work several times a second.
+    if selection.waiting > 0 {
+        listing.waiting_count =
+            count("SELECT count(*) FROM outrigger_work WHERE at_ms IS NOT NULL")?;
+        let waiting = "SELECT * FROM outrigger_work \
+                       WHERE at_ms IS NOT NULL ORDER BY at_ms, entry, number LIMIT ? OFFSET ?";
+        let timer = |row: &Row<'_>| {
+            let (task, mut timer) = (Task::of(row)?, Timer::default());
+            (timer.id, timer.command, timer.at_ms) =
+                (task.id(cluster), task.command(), number_at(row, 4)?);
+            Ok(timer)
+        };
+        listing.waiting = sql
+            .own(waiting)?
+            .query_map([selection.waiting, selection.skip], timer)?
+            .collect::<Result<_>>()?;
+    }
+    listing.failed_count =
+        count("SELECT count(*) FROM outrigger_work WHERE failed_entry IS NOT NULL")?;
+    let failed = "SELECT * FROM outrigger_work WHERE failed_entry IS NOT NULL AND (?1 IS NULL OR (entry, number) = (?1, ?2)) \
+                  ORDER BY failed_entry, entry, number LIMIT ?3";
+    let only = selection.only.as_deref().map(|id| Position::of(id).map_or([-1; 2], key));
+    let work = |row: &Row<'_>| {
+        Ok(Task::of(row)?.describe(cluster, number_at(row, 8)?, number_at(row, 9)?, row.get(11)?))
+    };
+    let values = params![only.map(|it| it[0]), only.map(|it| it[1]), selection.failed];
+    listing.failed = sql.own(failed)?.query_map(values, work)?.collect::<Result<_>>()?;
+    Ok(listing)
+}
+
+pub(super) fn add_effect(sql: &Sql, at: Position, it: &NewEffect<'_>) -> Result<()> {
+    let ([entry, number], give_up_ms) = (key(at), it.give_up_ms.map(u64::cast_signed));
+    let (workflow, step) = it.step.unzip();
+    let values = params![
+        entry,
+        number,
+        it.name,
+        it.args.get(),
+        it.time_ms.cast_signed(),
+        it.tries,
+        give_up_ms,
+        it.then,
+        it.id,
+        workflow,
+        step
+    ];
+    if sql.has_workflows() {
+        sql.change(
+            "INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, NULL)",
+            values,
+        )
+        .map(drop)
+    } else {
+        sql.change("INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?)", &values[..8])
+            .map(drop)
+    }
+}
+
+/// Returns by how many a statement in the log has changed the number of waiting effects. All releases have written
+/// those statements with these beginnings, and the log keeps how many rows each has changed.
+pub(super) fn effects_added_by(statement: &Statement) -> i64 {
+    let is = |start| i64::from(statement.is_own && statement.sql.starts_with(start));
+    (is("INSERT INTO outrigger_effects ") - is("DELETE FROM outrigger_effects "))
+        .saturating_mul(statement.outcome.cast_signed())
+}
+
+pub(super) fn count_effects(sql: &Sql) -> Result<u64> {
+    sql.own("SELECT count(*) FROM outrigger_effects")?.query_one([], |row| number_at(row, 0))
+}
+
+/// Whether too many effects of this name wait. From level 12 on, only the quota limits them.
+pub(super) fn is_full(sql: &Sql, name: &str) -> Result<bool> {
+    let count = "SELECT count(*) FROM outrigger_effects WHERE name = ?";
+    Ok(!sql.has_workflows()
+        && sql.own(count)?.query_one([name], |row| number_at(row, 0))?
+            >= MAX_WAITING_EFFECTS as u64)
+}
+
+pub(super) fn effects(
+    sql: &Sql,
+    cluster: u128,
+    from: Position,
+    limit: usize,
+) -> Result<Vec<Effect>> {
+    let select =
+        "SELECT * FROM outrigger_effects WHERE (entry, number) >= (?, ?) ORDER BY entry, number";
+    let effect = |row: &Row<'_>| {
+        let id = effect_id(cluster, position_of(row)?, newer::<String>(row, 8)?.as_deref());
+        Ok(Effect { id, name: row.get(2)?, data: json_at(row, 3)?, time_ms: number_at(row, 4)? })
+    };
+    sql.own(select)?.query_map(key(from), effect)?.take(limit).collect()
+}
+
+/// Takes the kind, the name and the arguments of some work.
+pub(super) type Visitor<'a> = dyn FnMut(WorkKind, &str, &RawValue) -> Result<(), MachineError> + 'a;
+
+pub(super) fn has_effect(sql: &Sql, at: Position) -> Result<bool> {
+    sql.own("SELECT 1 FROM outrigger_effects WHERE entry = ? AND number = ?")?.exists(key(at))
+}
+
+/// Returns the terms of the try with this number, which begins at `now_ms`. The `writer` at this `level` decides about the limits.
+pub(super) fn terms_of_effect(
+    (sql, writer, level): (&Sql, &Sql, Level),
+    at: Position,
+    (number, now_ms): (u32, u64),
+) -> Result<EffectTerms> {
+    let select = "SELECT * FROM outrigger_effects WHERE entry = ? AND number = ?";
+    // Until the first entry of level 13 is committed, the name means the column of the outer query.
+    let is_older = "SELECT (SELECT edition FROM outrigger_workflows WHERE id = ?) IS NULL FROM (SELECT NULL AS edition)";
+    let read = |row: &Row<'_>| {
+        let workflow: Option<String> = newer(row, 9)?;
+        let is_older = |id: &String| sql.own(is_older)?.query_one([id], |row| row.get(0));
+        let (tries, give_up_ms): (Option<u32>, Option<i64>) = (row.get(5)?, row.get(6)?);
+        let is_last_try = tries.is_some_and(|it| it <= number)
+            || give_up_ms.is_some_and(|it| it <= now_ms.cast_signed());
+        Ok(EffectTerms {
+            id: newer(row, 8)?,
+            is_last_try,
+            is_withdrawn: newer::<bool>(row, 11)?.is_some(),
+            has_reader: newer::<String>(row, 7)?.is_some() || workflow.is_some(),
+            without_edition: workflow.as_ref().map_or(Ok(false), is_older)?,
+            level: writer.has_editions().then(|| level.max(EDITIONS_LEVEL)),
+            sizes: Sizes::of(writer),
+        })
+    };
+    sql.own(select)?.query_one(key(at), read)
+}
+
+/// Returns the oldest effects that their workflow no longer wants.
+pub(super) fn withdrawn_effects(sql: &Sql) -> Result<Vec<Position>> {
+    let select = "SELECT entry, number FROM outrigger_effects WHERE is_withdrawn IS NOT NULL ORDER BY entry, number LIMIT ?";
+    sql.own(select)?.query_map([2 * MAX_AT_ONCE], position_of)?.collect()
+}
+
+/// Visits all work that waits or has failed. A schedule is no such work: it ends with its version.
+pub(super) fn visit(sql: &Sql, visit: &mut Visitor<'_>) -> Result<(), MachineError> {
+    let unreadable = |error| failure("listing the waiting work")(error);
+    for (kind, select) in [
+        (WorkKind::Effect, "SELECT name, args FROM outrigger_effects"),
+        (WorkKind::Outcome, "SELECT next, args FROM outrigger_effects WHERE next IS NOT NULL"),
+        (WorkKind::Outcome, "SELECT name, args FROM outrigger_work WHERE effect IS NOT NULL"),
+        (
+            WorkKind::Timer,
+            if sql.has_workflows() {
+                "SELECT name, args FROM outrigger_work WHERE coalesce(effect, rule, workflow) IS NULL"
+            } else {
+                "SELECT name, args FROM outrigger_work WHERE effect IS NULL AND rule IS NULL"
+            },
+        ),
+    ] {
+        let mut select = sql.own(select).map_err(unreadable)?;
+        let read = |row: &Row<'_>| Ok((row.get::<_, String>(0)?, json_at(row, 1)?));
+        for row in select.query_map([], read).map_err(unreadable)? {
+            let (name, args) = row.map_err(unreadable)?;
+            visit(kind, &name, &args)?;
+        }
+    }
+    Ok(())
+}
+
+/// What follows the end of an effect.
+#[derive(Default)]
+pub(super) struct Followers {
+    pub(super) outcome: Option<Task>,
+    /// The workflow and the step that have waited for it.
+    pub(super) step: Option<(String, Option<u32>)>,
+}
+
+/// Removes the effect that an event ends.
+pub(super) fn end_effect(sql: &Sql, at: Position, event: &Event) -> Result<Followers> {
+    let outcome = match &event.error {
+        Some(error) => json!({ "error": error }),
+        None => json!({ "result": event.result.as_deref().unwrap_or_default() }),
+    };
+    let outcome = serde_json::value::to_raw_value(&outcome).expect("strings can be encoded");
+    let read = |row: &Row<'_>| {
+        let (args, after, cause) = (json_at(row, 3)?, Some((row.get(2)?, outcome)), newer(row, 8)?);
+        let task = |name| Task {
+            at,
+            name,
+            args,
+            after,
+            attempts: 0,
+            rule: None,
+            at_ms: None,
+            cause,
+            workflow: None,
+        };
+        Ok(Followers {
+            outcome: row.get::<_, Option<String>>(7)?.map(task),
+            step: step_at(row, 9)?,
+        })
+    };
+    let ([entry, number], delete) =
+        (key(at), "DELETE FROM outrigger_effects WHERE entry = ? AND number = ? RETURNING *");
+    Ok(sql.take_row(delete, params![entry, number], read)?.unwrap_or_default())
+}

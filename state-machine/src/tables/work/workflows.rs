@@ -1,0 +1,145 @@
+//! A workflow is a function of its arguments and its *journal*: the steps that it has asked for, and their outcomes.
+//!
+//! ```text
+//!  a command, an effect's end, a timer ─▶ Agent ─▶ rows ─▶ Workflow ══ replay ══▶ program
+//!                                           ▲                                       │
+//!                                           └────────── Next: a wait, or the end ◀──┘
+//! ```
+//!
+//! All rules are here, so that a library only replays the function. That run can ask for nothing, so a proof is the same run
+//! with its answer thrown away. The rows change by statements of the node, which every copy repeats.
+//!
+//! | module | content |
+//! |---|---|
+//! | `journal` | a workflow as it is read and sent, and the rules of cancellation |
+//! | `replay` | what the answer of the program means |
+//! | `agent` | all changes to the rows |
+//!
+//! The loop that drives them, and the proof of a new version, are in the room `entries`.
+
+mod agent;
+mod journal;
+mod replay;
+
+use protocol::machine::versions::Version;
+use rusqlite::{OptionalExtension, Result, Row, params};
+use serde_json::json;
+
+pub(crate) use self::agent::Agent;
+pub(crate) use self::journal::{Refused, Workflow};
+pub(crate) use self::replay::{Next, Unfit};
+use super::{newer, number_at};
+use crate::tables::schema::Declaration;
+use crate::tables::sql::Sql;
+
+pub(super) const NEEDS_LEVEL: &str =
+    "workflows need level 12: upgrade all nodes, and release the level if you hold it";
+pub(crate) const ASKS_NOTHING: &str =
+    "the function of a workflow has no transaction; use flow.call";
+/// How long an ended workflow stays, unless its program says otherwise (7 days).
+const KEEP_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+/// Most ended workflows that one entry deletes.
+const DELETED_PER_ENTRY: u32 = 200;
+/// The place of this column in `outrigger_workflows`.
+const CANCELLED_TOO_LATE: usize = 17;
+
+/// How a step or a workflow has ended: with this JSON, or with a refusal.
+pub(crate) type Outcome = std::result::Result<String, Refused>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum State {
+    Running,
+    /// It has failed, or is parked. Its steps can end, but its function is not woken.
+    Halted,
+    Ended,
+}
+
+/// Gives the tables what level 12 needs, as a write of the present entry.
+pub(crate) fn begin(sql: &Sql, cluster: u128, version: Option<Version>) -> Result<()> {
+    add_tables(sql)?;
+    if let Some(journal) = sql.journal.borrow_mut().as_mut() {
+        journal.writes.adds_workflows = true;
+    }
+    let facts = params![format!("{cluster:032x}"), version.map(|it| it.to_string())];
+    sql.change("INSERT INTO outrigger_facts (origin, version) VALUES (?, ?)", facts).map(drop)
+}
+
+pub(crate) fn add_tables(sql: &Sql) -> Result<()> {
+    sql.extend_own_tables(include_str!("workflows.sql"))
+}
+
+pub(crate) fn keep_ms(declaration: &Declaration, name: &str) -> u64 {
+    declaration.workflows.get(name).and_then(|it| it.keep_ms).unwrap_or(KEEP_MS)
+}
+
+/// Returns the state of a workflow, and its name.
+pub(crate) fn state(sql: &Sql, id: &str) -> Result<Option<(State, String)>> {
+    let select =
+        "SELECT state = 'running', ended_ms IS NULL, name FROM outrigger_workflows WHERE id = ?";
+    let found = sql.own(select)?.query_one([id], |row| row.try_into()).optional()?;
+    Ok(found.map(|(is_running, is_open, name): (bool, bool, _)| match (is_running, is_open) {
+        (true, _) => (State::Running, name),
+        (false, true) => (State::Halted, name),
+        (false, false) => (State::Ended, name),
+    }))
+}
+
+/// Returns what a program learns about a workflow, as JSON.
+pub(crate) fn describe(sql: &Sql, id: &str) -> Result<Option<String>> {
+    if !sql.finds_workflows()? {
+        return Ok(None);
+    }
+    let read = |row: &Row<'_>| {
+        let text = |column| row.get::<_, Option<String>>(column);
+        let mut others = json!({ "id": id, "name": text("name")?, "state": text("state")?, "error": text("error")? });
+        if newer(row, CANCELLED_TOO_LATE)? == Some(true) {
+            others["cancelled_too_late"] = json!(true);
+        }
+        // The result stays text, so that no number changes.
+        let (result, others) = (text("result")?, others.to_string());
+        Ok(format!(r#"{{"result":{},{}"#, result.as_deref().unwrap_or("null"), &others[1..]))
+    };
+    sql.own("SELECT * FROM outrigger_workflows WHERE id = ?")?.query_one([id], read).optional()
+}
+
+/// Returns the name of a workflow that is running, and the bytes that a replay would read. It reads no long value.
+pub(crate) fn weigh(sql: &Sql, id: &str) -> Result<Option<(String, usize)>> {
+    let select = if sql.has_editions() {
+        "SELECT name, octet_length(args) + (SELECT coalesce(sum(octet_length(s.args) + coalesce(octet_length(value), 0) \
+         + coalesce(octet_length(detail), 0) + coalesce(octet_length(refusal_data), 0)), 0) FROM outrigger_steps s WHERE workflow = w.id) \
+         FROM outrigger_workflows w WHERE id = ? AND state = 'running'"
+    } else {
+        "SELECT name, octet_length(args) + (SELECT coalesce(sum(octet_length(s.args) + coalesce(octet_length(value), 0) \
+         + coalesce(octet_length(detail), 0)), 0) FROM outrigger_steps s WHERE workflow = w.id) \
+         FROM outrigger_workflows w WHERE id = ? AND state = 'running'"
+    };
+    let read =
+        |row: &Row<'_>| Ok((row.get(0)?, number_at(row, 1)?.try_into().unwrap_or(usize::MAX)));
+    sql.own(select)?.query_one([id], read).optional()
+}
+
+pub(super) fn next_deletion(sql: &Sql) -> Result<Option<u64>> {
+    if !sql.has_workflows() {
+        return Ok(None);
+    }
+    let first = "SELECT delete_ms FROM outrigger_workflows WHERE delete_ms IS NOT NULL ORDER BY delete_ms LIMIT 1";
+    sql.own(first)?.query_one([], |row| number_at(row, 0)).optional()
+}
+
+/// Deletes some of the workflows whose time is over.
+pub(crate) fn delete_ended(sql: &Sql, time_ms: u64) -> Result<()> {
+    if next_deletion(sql)?.is_none_or(|at_ms| at_ms > time_ms) {
+        return Ok(());
+    }
+    for delete in [
+        "DELETE FROM outrigger_steps WHERE workflow IN \
+         (SELECT id FROM outrigger_workflows WHERE delete_ms <= ? ORDER BY delete_ms, id LIMIT ?)",
+        "DELETE FROM outrigger_messages WHERE workflow IN \
+         (SELECT id FROM outrigger_workflows WHERE delete_ms <= ? ORDER BY delete_ms, id LIMIT ?)",
+        "DELETE FROM outrigger_workflows WHERE id IN \
+         (SELECT id FROM outrigger_workflows WHERE delete_ms <= ? ORDER BY delete_ms, id LIMIT ?)",
+    ] {
+        sql.change(delete, params![time_ms.cast_signed(), DELETED_PER_ENTRY])?;
+    }
+    Ok(())
+}
