@@ -39,6 +39,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `released` | what only programs need that were written against earlier releases |
 //! | `internal` | what the simulator needs |
 //! | [`process`] | start, tasks, exit codes |
 //! | [`settings`] | flags, environment variables and configuration file |
@@ -92,6 +93,7 @@ pub mod process;
 #[cfg(test)]
 #[path = "../../proof/tests/messages/recorded.rs"]
 mod recorded;
+mod released;
 mod reports;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod session;

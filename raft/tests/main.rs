@@ -48,11 +48,13 @@ mod pipeline {
     mod machine;
     mod own_entries;
     mod quarantine;
+    mod released;
     mod results;
     mod room;
     mod sentences;
     mod snapshots;
     mod switches;
+    mod tables;
 }
 
 /// Snapshot files on a faulty disk and from faulty leaders. A snapshot exists completely or not at

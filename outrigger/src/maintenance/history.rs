@@ -1,7 +1,6 @@
 //! Reads a snapshot, and the commands after it, from the directory of a running node.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -13,9 +12,10 @@ use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
 use raft::consensus::{self, Index, LogId, Payload, Term};
+use raft::internal::ReadOnlyDisk;
 use raft::session::{SessionTable, Sessions, public_session_id};
 use raft::snapshots::storage::{SnapshotReader, Store, StoredSnapshot};
-use raft::wal::{self, Disk, DiskFile, Item, RealDisk};
+use raft::wal::{self, Item};
 use raft_client::NodeStatus;
 use state_machine::machine::Callers;
 
@@ -62,7 +62,8 @@ impl History {
     /// Reads from the newest snapshot to the commit index.
     pub(super) fn read(node: &Path, status: &NodeStatus) -> Result<Self> {
         let snapshots = node.join("raft/snapshots");
-        let (store, _damaged) = Store::open(Arc::new(Untouched), &snapshots, None, usize::MAX)?;
+        let (store, _damaged) =
+            Store::open(Arc::new(ReadOnlyDisk::Quiet), &snapshots, None, usize::MAX)?;
         let newest = store.newest();
         let source = Source { store, wal: node.join("raft/wal"), status: status.clone() };
         Self::between(source, newest, Index(status.commit_index))
@@ -118,7 +119,7 @@ impl History {
         let mut log =
             Log::between(last_of(snapshot.as_ref()).index, end, Index(status.commit_index));
         // The end of a log in use can look damaged. Then the history is only shorter.
-        wal::inspect(&Untouched, wal, &mut |item| log.add(item))?;
+        wal::inspect(&ReadOnlyDisk::Quiet, wal, &mut |item| log.add(item))?;
         let cluster = status.cluster.as_ref().and_then(|id| u128::from_str_radix(id, 16).ok());
         let origin = store.origin().or(cluster).unwrap_or_default();
         let before_ms = sessions.session_table().time_ms();
@@ -280,44 +281,6 @@ impl Log {
 fn command_of(entry: &consensus::Entry) -> Option<Command> {
     let Payload::Command(payload) = &entry.payload else { return None };
     Command::decode(payload)
-}
-
-/// The disk of a running node. Changes are ignored, because [`Store::open`] tidies its directory.
-#[derive(Debug)]
-struct Untouched;
-
-impl Disk for Untouched {
-    fn create_dir(&self, _dir: &Path) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        RealDisk.list(dir)
-    }
-
-    fn create(&self, _path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Err(io::ErrorKind::ReadOnlyFilesystem.into())
-    }
-
-    fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(protocol::large_file::kept(std::fs::File::open(path)?)?))
-    }
-
-    fn rename(&self, _from: &Path, _to: &Path) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn remove(&self, _path: &Path) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn sync_dir(&self, _dir: &Path) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn lock(&self, _path: &Path) -> io::Result<Box<dyn Send>> {
-        Err(io::ErrorKind::ReadOnlyFilesystem.into())
-    }
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use protocol::internal::orders::{Answer, Order};
 use protocol::machine::{Applied, Attach, Restoring, SnapshotChunk, SnapshotInfo};
 use raft::command::Kind;
 use raft::consensus::{Envelope, NodeId, SnapshotMeta, Term};
+use raft::internal::Detail;
 use raft::network::peer_contract::{
     InstallReply, LeaveAnswer, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
@@ -308,9 +309,9 @@ pub enum LinkEvent {
     /// An event for the second stage.
     Event(u64, MachineEvent),
     /// The description of a state machine, and the event that it is attached.
-    Attached(u64, ExtraEvent, MachineEvent),
-    /// The answer to a batch, and the agenda in it.
-    Applied(u64, Applied, Vec<ExtraEvent>),
+    Attached(u64, Detail, MachineEvent),
+    /// The answer to a batch, and the agenda and the traces in it.
+    Applied(u64, Applied, Option<ExtraEvent>, Detail),
     /// The answer to an order.
     Answer(u64, Answer),
     /// The connection is closed.

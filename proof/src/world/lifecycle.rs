@@ -158,7 +158,7 @@ impl World {
         // A real node's tail is long enough to have the newest stamp. The short ones here are not.
         let log_time_ms = self.invariants.newest_stamp_ms(&core).unwrap_or(log_time_ms);
         let membership = Arc::new(core.status().membership);
-        let commits = raft::internal::with_orders(DigestCommits::new(first, session_table))
+        let commits = DigestCommits::new(first, session_table)
             .with_known_level(self.plan.level())
             .with_doubt(here.is_doubted)
             .with_passed(here.passed)
@@ -183,7 +183,7 @@ impl World {
             inbox: Vec::new(),
             is_scheduled: false,
             commits_inbox: Vec::new(),
-            answers: Vec::new(),
+            told: Vec::new(),
             log,
             planned: here.shadow.clone(),
             membership,

@@ -10,7 +10,8 @@ use protocol::machine::{
     ReadSnapshot,
 };
 use raft::consensus::{Index, LogId, Term};
-use raft::pipeline::digest_commits::{CommitsEvent, MachineCall, MachineEvent, MachineTask};
+use raft::internal::{self, Detail};
+use raft::pipeline::digest_commits::{MachineCall, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::ExtraEvent;
 use raft::pipeline::machine_link::SnapshotPieces;
 use rand::RngExt;
@@ -41,7 +42,7 @@ pub struct Link {
     next_applied: Time,
     /// First index and answer of each batch in flight. A later batch can be answered first, if
     /// batches of an older attachment have filled the gap before it.
-    batches: VecDeque<(u64, Option<Applied>)>,
+    batches: VecDeque<(u64, Option<(Applied, Detail)>)>,
     /// Calls of this attachment and older ones arrive after this time, because their connection is
     /// broken.
     pub stragglers: (u64, Time),
@@ -140,7 +141,7 @@ impl World {
         raft.link.loading = None;
         let event = MachineEvent::Detached { reason: reason.to_owned(), poison: None };
         let tries = std::mem::replace(&mut raft.link.tries, true);
-        self.send_to_commits(slot, CommitsEvent::Machine(event));
+        self.tell_commits(slot, event);
         if !tries {
             self.at(pause, Event::Connect(process));
         }
@@ -153,21 +154,19 @@ impl World {
         match event {
             LinkEvent::Attached(attachment, description, event) if attachment == current => {
                 raft.link.is_up = true;
-                raft.entries.handle_extra(description);
-                self.send_to_commits(slot, CommitsEvent::Machine(event));
+                self.tell_commits(slot, internal::LinkEvent::Released(event, description));
             }
             LinkEvent::Event(attachment, event) if attachment == current => {
-                self.send_to_commits(slot, CommitsEvent::Machine(event));
+                self.tell_commits(slot, event);
             }
-            LinkEvent::Applied(attachment, applied, extras) if attachment == current => {
-                for extra in extras.into_iter().filter(|_| raft.link.is_up) {
-                    raft.entries.handle_extra(extra);
+            LinkEvent::Applied(attachment, applied, agenda, traces) if attachment == current => {
+                if let Some(agenda) = agenda.filter(|_| raft.link.is_up) {
+                    raft.entries.handle_extra(agenda);
                 }
-                self.on_applied(slot, applied);
+                self.on_applied(slot, applied, traces);
             }
             LinkEvent::Answer(attachment, answer) if attachment == current && raft.link.is_up => {
-                raft.answers.push(answer);
-                self.schedule_pipeline(slot);
+                self.tell_commits(slot, internal::LinkEvent::Answer(answer));
             }
             LinkEvent::Down(attachment, reason) if attachment == current => {
                 let pause = self.rng.random_range(20 * MS..500 * MS);
@@ -192,15 +191,16 @@ impl World {
     }
 
     /// Passes on the answers to batches in the order of the calls, as the real link does.
-    fn on_applied(&mut self, slot: usize, applied: Applied) {
+    fn on_applied(&mut self, slot: usize, applied: Applied, traces: Detail) {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         let batch = raft.link.batches.iter_mut().find(|(first, _)| *first == applied.first_index);
-        batch.expect("the batch is in flight").1 = Some(applied);
+        batch.expect("the batch is in flight").1 = Some((applied, traces));
         while let Some(raft) = &mut self.slots[slot].raft
-            && let Some((_, Some(Applied { results, .. }))) =
+            && let Some((_, Some((Applied { results, .. }, traces)))) =
                 raft.link.batches.pop_front_if(|(_, answer)| answer.is_some())
         {
-            self.send_to_commits(slot, CommitsEvent::Machine(MachineEvent::Applied { results }));
+            let event = MachineEvent::Applied { results };
+            self.tell_commits(slot, internal::LinkEvent::Released(event, traces));
         }
     }
 
@@ -257,8 +257,11 @@ impl World {
                 let event = MachineEvent::Attached { attachment, applied, name, version };
                 let Some(process) = &self.slots[slot].machine else { return Ok(()) };
                 let machine = process.host.machine();
-                let description =
-                    ExtraEvent::Machine(machine.surroundings().into(), machine.is_durable());
+                let description = Detail::Machine {
+                    surroundings: machine.surroundings().into(),
+                    is_durable: machine.is_durable(),
+                    lacks_program: None,
+                };
                 LinkEvent::Attached(attachment, description, event)
             }
             Err(AttachError::NotRunning { reason, poison }) => {
@@ -388,11 +391,11 @@ impl World {
             });
             let traces =
                 self.slots[slot].machine.as_ref().map(|it| it.host.machine().take_traces());
-            let extras = agenda.into_iter().chain(traces.map(ExtraEvent::Traces)).collect();
+            let traces = traces.map_or(Detail::None, Detail::Traces);
             let event = match answer {
                 Ok(applied) => {
                     self.note_results(slot, &applied);
-                    LinkEvent::Applied(ticket.1, applied, extras)
+                    LinkEvent::Applied(ticket.1, applied, agenda, traces)
                 }
                 Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
             };

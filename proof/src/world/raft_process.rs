@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protocol::internal::orders::Answer;
 use raft::consensus::{Envelope, Membership, NodeId, Token};
 use raft::counters::{Metrics, ResultNews};
+use raft::internal::LinkEvent;
 use raft::pipeline::digest_commits::CommitsEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use raft::pipeline::leadership_transfer::TransferOutcome;
@@ -65,8 +65,8 @@ pub struct RaftProcess {
     pub is_scheduled: bool,
     /// Events for the second stage.
     pub commits_inbox: Vec<CommitsEvent>,
-    /// The answers to its orders.
-    pub answers: Vec<Answer>,
+    /// What the link has told the second stage.
+    pub told: Vec<LinkEvent>,
     pub log: Log,
     /// Expected contents of the log after all pending writes.
     pub planned: Shadow,

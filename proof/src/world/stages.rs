@@ -41,6 +41,13 @@ impl World {
         self.schedule_pipeline(slot);
     }
 
+    /// Queues an event of the link for the second stage.
+    pub fn tell_commits(&mut self, slot: usize, event: impl Into<internal::LinkEvent>) {
+        let Some(raft) = &mut self.slots[slot].raft else { return };
+        raft.told.push(event.into());
+        self.schedule_pipeline(slot);
+    }
+
     pub fn schedule_pipeline(&mut self, slot: usize) {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         if !std::mem::replace(&mut raft.is_scheduled, true) {
@@ -55,13 +62,16 @@ impl World {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         raft.is_scheduled = false;
         let mut events = std::mem::take(&mut raft.inbox);
-        let mut commits_events = std::mem::take(&mut raft.commits_inbox);
-        let answers = std::mem::take(&mut raft.answers);
+        let arrived = (std::mem::take(&mut raft.told), std::mem::take(&mut raft.commits_inbox));
         self.run_first_stage(slot, &mut events);
-        self.run_stage(slot, |stage| internal::digest_commits(stage, answers, &mut commits_events));
-        while let Some(raft) = &mut self.slots[slot].raft
-            && let Some(call) = internal::next_link_call(&mut raft.entries)
-        {
+        let mut calls = Vec::new();
+        self.run_stage(slot, |stage| {
+            let actions;
+            (actions, calls) = internal::digest_commits(stage, arrived, true);
+            actions
+        });
+        for call in calls {
+            let Some(raft) = &self.slots[slot].raft else { break };
             match call {
                 LinkCall::Task(call) => self.execute_call(slot, call),
                 LinkCall::Order(of, order) if of == raft.link.attachment && raft.link.is_up => {

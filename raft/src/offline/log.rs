@@ -93,7 +93,7 @@ fn faults_of(found: &Found) -> Vec<String> {
 }
 
 fn read(dir: &Path, on_item: &mut dyn FnMut(Item)) -> Found {
-    let found = wal::inspect(&ReadOnlyDisk, dir, on_item).map_err(io::Error::other)?;
+    let found = wal::inspect(&ReadOnlyDisk::Strict, dir, on_item).map_err(io::Error::other)?;
     if found.segments.is_empty() && found.faults.is_empty() {
         return Err(io::Error::other(format!(
             "no log in {}. Give the data directory of a node, or the directory with its .wal files",

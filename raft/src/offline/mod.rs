@@ -4,7 +4,7 @@
 mod holder;
 mod item;
 mod log;
-mod read_only;
+pub(crate) mod read_only;
 mod report;
 mod snapshot;
 pub(crate) mod wrong_file;

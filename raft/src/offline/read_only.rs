@@ -6,9 +6,20 @@ use std::path::Path;
 
 use crate::wal::{Disk, DiskFile, RealDisk};
 
-/// Refuses every change, and every lock.
+/// Changes nothing, and takes no lock.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ReadOnlyDisk;
+pub enum ReadOnlyDisk {
+    /// Each change is an error.
+    Strict,
+    /// Acts as if it had tidied a directory, which a store of snapshots does when it opens.
+    Quiet,
+}
+
+impl ReadOnlyDisk {
+    fn tidy(self) -> io::Result<()> {
+        if matches!(self, Self::Quiet) { Ok(()) } else { refused() }
+    }
+}
 
 fn refused<T>() -> io::Result<T> {
     Err(io::ErrorKind::ReadOnlyFilesystem.into())
@@ -16,7 +27,7 @@ fn refused<T>() -> io::Result<T> {
 
 impl Disk for ReadOnlyDisk {
     fn create_dir(&self, _dir: &Path) -> io::Result<()> {
-        refused()
+        self.tidy()
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
@@ -32,15 +43,15 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn rename(&self, _from: &Path, _to: &Path) -> io::Result<()> {
-        refused()
+        self.tidy()
     }
 
     fn remove(&self, _path: &Path) -> io::Result<()> {
-        refused()
+        self.tidy()
     }
 
     fn sync_dir(&self, _dir: &Path) -> io::Result<()> {
-        refused()
+        self.tidy()
     }
 
     fn lock(&self, _path: &Path) -> io::Result<Box<dyn Send>> {

@@ -17,7 +17,7 @@ pub(super) fn inspect<W: Write>(file: &Path, report: &mut Report<W>) -> io::Resu
         report.error(&format!("{} is not a file. Write it to a file first", file.display()))?;
         return Ok(Verdict::Unreadable);
     }
-    let fault = match storage::inspect(&ReadOnlyDisk, file) {
+    let fault = match storage::inspect(&ReadOnlyDisk::Strict, file) {
         Ok(mut found) => {
             describe(&found, report)?;
             found.fault.take()

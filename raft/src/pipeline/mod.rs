@@ -13,7 +13,7 @@
 //! repeats two steps, and carries out the actions of each:
 //!
 //! 1. [`handle`](digest_entries::DigestEntries::handle): new entries, for the log and the peers.
-//! 2. [`digest_commits`](digest_entries::DigestEntries::digest_commits): committed entries, for the
+//! 2. `run_second_stage`: committed entries, for the
 //!    state machine, and its results, for the callers. The disk is already writing meanwhile.
 //!
 //! What watches the cluster and decides is in `control`. What judges this node's copy is in `checks`.

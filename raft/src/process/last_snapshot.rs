@@ -43,7 +43,7 @@ enum NotTaken {
 
 /// What the task of the stages knows of the last snapshot. The default waits for none.
 #[derive(Debug, Default)]
-pub(super) struct Ending {
+pub(crate) struct Ending {
     /// Newest entry that can change the state.
     last_change: Index,
     /// Gets that entry when the node is drained. Closed when [`LastSnapshot`] has ended.

@@ -151,12 +151,12 @@ impl Saved {
     fn of_file(file: &Path) -> Result<Self, RunError> {
         let unusable =
             |error| RunError::Load { file: file.to_owned(), source: wrong_file::explain(error) };
-        let found = storage::inspect(&ReadOnlyDisk, file).map_err(unusable)?;
+        let found = storage::inspect(&ReadOnlyDisk::Strict, file).map_err(unusable)?;
         if let Some(fault) = found.fault {
             return Err(unusable(fault));
         }
         let last = found.stored.meta.last;
-        let open = || SnapshotReader::open(&ReadOnlyDisk, file).map_err(unusable);
+        let open = || SnapshotReader::open(&ReadOnlyDisk::Strict, file).map_err(unusable);
         let bytes = open()?.session_table().map_err(unusable)?;
         let table = if bytes.is_empty() {
             Ok(SessionTable::default())

@@ -6,7 +6,7 @@ mod drain;
 mod error;
 pub mod joining;
 mod jump;
-mod last_snapshot;
+pub(crate) mod last_snapshot;
 #[doc(hidden)]
 pub mod level_hold;
 mod load;

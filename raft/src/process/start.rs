@@ -39,7 +39,6 @@ use crate::peer::leaving::{LEAVE_REQUEST_INTERVAL, Leaver, Leaving};
 use crate::peer::peer_search::{Introductions, PeerSearch};
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::{Receiver, Senders, SendersContext};
-use crate::pipeline::digest_commits::once::with_orders;
 use crate::pipeline::digest_commits::{self, DigestCommits, LinkCall, LinkEvent, Passed};
 use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent, ExtraEvent};
 use crate::pipeline::local_snapshots::LocalSnapshots;
@@ -203,7 +202,7 @@ impl Opened {
         let is_doubted = start_over::is_doubted(&config.data_dir);
         reports.results.send_modify(|news| news.is_doubtful = is_doubted);
         let passed = passed::read(&config.data_dir);
-        let second_stage = with_orders(DigestCommits::new(first, session_table))
+        let second_stage = DigestCommits::new(first, session_table)
             .with_doubt(is_doubted)
             .with_passed(passed)
             .with_loading(self.jump.is_some(), scratch_time_ms())
@@ -217,8 +216,9 @@ impl Opened {
             .with_ports(in_ms(config.request_timeout), etcd_url(&config, listeners.ports))
             .after_time(log_time_ms);
         let (pleas, pleas_queue) = mpsc::channel(1);
-        let (extra_events, extras) =
-            Extras::new(link_events, Some(calls), known_machine.clone(), pleas);
+        let (extra_events, queue) = mpsc::channel(QUEUE_EVENTS);
+        let extras =
+            Extras { queue, link: link_events, calls, machine: known_machine.clone(), pleas };
         let leaving = Arc::<Leaving>::default();
         let (status, mut commits_status) = watch::channel(stage.commits().status());
         let (mut tasks, real_status) = (Spawner::default(), commits_status.clone());
@@ -532,7 +532,7 @@ async fn feed_machine(
             drop(inbox.send(EntriesEvent::OwnFiles(own)).await);
         }
     };
-    let link = machine_link::run_for(machine, feeder, snapshots, machine_info, events, calls);
+    let link = machine_link::serve(machine, feeder, snapshots, machine_info, events, calls);
     tokio::join!(link, versions.run(), pass_on);
 }
 

@@ -25,8 +25,7 @@ use crate::pipeline::digest_commits::{
     CommitsEvent, CommitsStatus, LinkCall, LinkEvent, MachineCall,
 };
 use crate::pipeline::digest_entries::ahead::Ahead;
-use crate::pipeline::digest_entries::committed::next_link_call;
-use crate::pipeline::digest_entries::rest::{Progress, due_in_ticks};
+use crate::pipeline::digest_entries::rest::Progress;
 use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, ExtraEvent};
 use crate::pipeline::machine_link::KnownMachine;
 use crate::process::drain::{Drain, Unfinished};
@@ -79,26 +78,16 @@ pub struct PipelineTask {
 }
 
 /// Where the task finds [`ExtraEvent`]s and the events of the link, and leaves pleas.
-pub(super) struct Extras {
-    queue: mpsc::Receiver<ExtraEvent>,
-    link: mpsc::Receiver<LinkEvent>,
+pub(crate) struct Extras {
+    pub(crate) queue: mpsc::Receiver<ExtraEvent>,
+    pub(crate) link: mpsc::Receiver<LinkEvent>,
     /// It takes the place of [`PipelineTask::calls`], which can have no orders.
-    calls: Option<mpsc::Sender<LinkCall>>,
-    machine: watch::Receiver<KnownMachine>,
-    pleas: mpsc::Sender<(NodeId, Plea)>,
+    pub(crate) calls: mpsc::Sender<LinkCall>,
+    pub(crate) machine: watch::Receiver<KnownMachine>,
+    pub(crate) pleas: mpsc::Sender<(NodeId, Plea)>,
 }
 
 impl Extras {
-    pub(super) fn new(
-        link: mpsc::Receiver<LinkEvent>,
-        calls: Option<mpsc::Sender<LinkCall>>,
-        machine: watch::Receiver<KnownMachine>,
-        pleas: mpsc::Sender<(NodeId, Plea)>,
-    ) -> (mpsc::Sender<ExtraEvent>, Self) {
-        let (sender, queue) = mpsc::channel(QUEUE_EVENTS);
-        (sender, Self { queue, link, calls, machine, pleas })
-    }
-
     fn agenda(&self, leads: bool) -> Option<ExtraEvent> {
         self.machine.borrow().is_agenda_wanted.store(leads, Ordering::Relaxed);
         let agenda = self.machine.borrow().agenda.clone();
@@ -112,14 +101,7 @@ impl Extras {
 
 impl PipelineTask {
     /// Runs until `stop`. Then it finishes the requests in progress, and syncs the log.
-    pub async fn run(self, stop: watch::Receiver<bool>) {
-        let machine = watch::Sender::default().subscribe();
-        let (_, none) = Extras::new(mpsc::channel(1).1, None, machine, mpsc::channel(1).0);
-        let reports = Reports::new(&self.metrics);
-        self.run_with(none, reports, Ending::default(), stop).await;
-    }
-
-    pub(super) async fn run_with(
+    pub(crate) async fn run_with(
         mut self,
         mut extras: Extras,
         reports: Arc<Reports>,
@@ -188,8 +170,8 @@ impl PipelineTask {
             ending.note(&actions);
             let is_replaying = !actions.fetch.is_empty();
             self.execute(actions);
-            self.publish_commits(extras.calls.as_ref());
-            ticks.plan(Progress::of(&self.stage), || due_in_ticks(&self.stage));
+            self.publish_commits(&extras.calls);
+            ticks.plan(Progress::of(&self.stage), || self.stage.due_in_ticks());
             if alarm.deadline() != ticks.wakes_at() {
                 alarm.as_mut().reset(ticks.wakes_at());
             }
@@ -301,18 +283,12 @@ impl PipelineTask {
     }
 
     /// Passes on the calls and the status of the second stage.
-    fn publish_commits(&mut self, own: Option<&mpsc::Sender<LinkCall>>) {
-        while let Some(calls) = own.filter(|calls| calls.capacity() > 0)
-            && let Some(call) = next_link_call(&mut self.stage)
+    fn publish_commits(&mut self, calls: &mpsc::Sender<LinkCall>) {
+        while calls.capacity() > 0
+            && let Some(call) = self.stage.next_link_call()
         {
             // If the queue is closed, the process is stopping.
             drop(calls.try_send(call));
-        }
-        while own.is_none()
-            && self.calls.capacity() > 0
-            && let Some(call) = self.stage.next_call()
-        {
-            drop(self.calls.try_send(call));
         }
         let status = self.stage.commits().status();
         self.status.send_if_modified(|known| std::mem::replace(known, status) != *known);

@@ -91,7 +91,7 @@ impl Node {
     fn with_agenda(id: NodeId, known: Level, mark: &str) -> Self {
         let commits = commits().with_known_level(known);
         let mut node = Self::new(id, Restored::default(), commits, Program::default());
-        node.answers.push(attached(0, LogId::default(), "program", &(level::added_to("1") + mark)));
+        node.tell(attached(0, LogId::default(), "program", &(level::added_to("1") + mark)));
         node
     }
 
@@ -104,7 +104,7 @@ impl Node {
 
     fn attach_again(&mut self, mark: &str) {
         let applied = self.stage.raft().last();
-        self.answers.push(attached(1, applied, "program", &(level::added_to("2") + mark)));
+        self.tell(attached(1, applied, "program", &(level::added_to("2") + mark)));
         self.pass_ms(100);
     }
 

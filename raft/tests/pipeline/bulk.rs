@@ -3,13 +3,15 @@
 use bytes::Bytes;
 use protocol::machine::CommandResult;
 use raft::consensus::{Entry, Index, LogId, NodeId, Payload, Term};
-use raft::pipeline::digest_commits::{CommitsEvent, MachineEvent};
+use raft::internal;
+use raft::pipeline::digest_commits::MachineEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 
 use super::entries::{append, leader_with_machine, pass, settle, stage, submission};
+use super::fixture::tell;
 
 fn taken(stage: &mut DigestEntries) -> usize {
-    stage.digest_commits_in_bulk(&mut Vec::new()).taken.len()
+    internal::digest_commits(stage, (Vec::new(), Vec::new()), true).0.taken.len()
 }
 
 /// Gives a follower this many committed entries.
@@ -44,7 +46,7 @@ fn leader_applies_at_once_and_frees_the_entries_that_are_applied() {
     }
     assert!(is_cached(leader), "the state machine may restart and need it");
     let results = vec![CommandResult::Done(Bytes::new())];
-    leader.digest_commits(&mut vec![CommitsEvent::Machine(MachineEvent::Applied { results })]);
+    tell(leader, Some(MachineEvent::Applied { results }));
     pass(leader, 1);
     assert!(!is_cached(leader));
 }

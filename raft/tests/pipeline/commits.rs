@@ -1,6 +1,7 @@
 //! `digest_commits` applies each committed command once and answers it correctly, even if the state
 //! machine fails.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, LogId, MachineState, Payload, ReadId, Term};
+use raft::internal::{self, LinkCall};
 use raft::pipeline::backlog::Backlog;
 use raft::pipeline::digest_commits::{
     CommitsEvent, DigestCommits, MachineCall, MachineEvent, MachineTask, Read,
@@ -36,6 +38,7 @@ pub(crate) struct World {
     pub(crate) restores: Vec<u64>,
     /// Each change of the state machine's health.
     pub(crate) states: Vec<MachineState>,
+    calls: VecDeque<LinkCall>,
     reads: u64,
     refused: Vec<String>,
     pub(crate) discarded: Vec<String>,
@@ -56,6 +59,7 @@ impl World {
             queries: Vec::new(),
             restores: Vec::new(),
             states: Vec::new(),
+            calls: VecDeque::new(),
             reads: 0,
             refused: Vec::new(),
             discarded: Vec::new(),
@@ -73,7 +77,9 @@ impl World {
     pub(crate) fn run(&mut self, call: impl FnOnce(&mut DigestCommits)) {
         call(&mut self.stage);
         self.states.extend(self.stage.flush());
-        while let Some(MachineCall { attachment, task }) = self.stage.next_call() {
+        self.calls.extend(internal::exchange(&mut self.stage, None));
+        while let Some(call) = self.calls.pop_front() {
+            let LinkCall::Task(MachineCall { attachment, task }) = call else { panic!("{call:?}") };
             assert_eq!(attachment, self.attachment);
             match task {
                 MachineTask::Apply { first, entries } => {
@@ -111,7 +117,8 @@ impl World {
     }
 
     pub(crate) fn machine(&mut self, event: MachineEvent) {
-        self.handle(CommitsEvent::Machine(event));
+        self.calls.extend(internal::exchange(&mut self.stage, Some(event.into())));
+        self.run(|_| {});
     }
 
     /// Connects a state machine.

@@ -167,7 +167,7 @@ fn copies_without_a_majority_are_reported_and_stay() {
 fn command_that_is_committed_before_the_last_checksum_was_computed_is_compared() {
     let mut nodes = cluster();
     for node in &mut nodes {
-        node.answers.push(MachineEvent::Detached { reason: ENDED.to_owned(), poison: None });
+        node.tell(MachineEvent::Detached { reason: ENDED.to_owned(), poison: None });
         (node.machine.count, node.machine.is_discarded) = (None, true);
     }
     nodes[0].ask(|reply| EntriesEvent::Compare { asks: true, reply });

@@ -13,7 +13,7 @@ use raft::consensus::{
 };
 use raft::membership::autopilot::{Autopilot, GossipMember, Policy};
 use raft::network::peer_contract::LeaveAnswer;
-use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, MachineTask};
+use raft::pipeline::digest_commits::{DigestCommits, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::{
     DigestEntries, EntriesActions, EntriesEvent, FetchFor, MAX_WAITING_CALLERS, Submission,
 };
@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::commits::entry;
-use super::fixture::attached;
+use super::fixture::{attached, tell};
 use crate::support::membership;
 use crate::support::victim::agree_up_to;
 
@@ -52,7 +52,7 @@ pub(crate) fn stage_of(raft: Raft, commits: DigestCommits) -> DigestEntries {
 }
 
 /// The event after the log has synced the writes of the newest actions, if they have any.
-fn synced(stage: &DigestEntries, actions: &EntriesActions) -> Option<EntriesEvent> {
+pub(crate) fn synced(stage: &DigestEntries, actions: &EntriesActions) -> Option<EntriesEvent> {
     let (raft, batch) = (stage.raft(), actions.persist.last()?.batch);
     Some(EntriesEvent::Synced { batch, hard_state: raft.hard_state(), last: raft.last() })
 }
@@ -150,18 +150,18 @@ pub(crate) fn append(
 
 /// Runs the second stage. Returns the indexes of the entries that it takes.
 pub(crate) fn taken(stage: &mut DigestEntries) -> Vec<u64> {
-    stage.digest_commits(&mut Vec::new()).taken.iter().map(|entry| entry.id.index.0).collect()
+    tell(stage, None).0.taken.iter().map(|entry| entry.id.index.0).collect()
 }
 
 /// Connects a state machine, and runs the second stage.
 pub(crate) fn attach(stage: &mut DigestEntries, applied: LogId) -> EntriesActions {
-    stage.digest_commits(&mut vec![CommitsEvent::Machine(attached(1, applied, "kv", ""))])
+    tell(stage, Some(attached(1, applied, "kv", ""))).0
 }
 
 /// Answers the oldest batch, which has one entry.
 fn apply_one(stage: &mut DigestEntries) -> EntriesActions {
     let results = vec![CommandResult::Done(Bytes::new())];
-    stage.digest_commits(&mut vec![CommitsEvent::Machine(MachineEvent::Applied { results })])
+    tell(stage, Some(MachineEvent::Applied { results })).0
 }
 
 /// The only voter, with a state machine that has applied all entries.
@@ -255,7 +255,7 @@ fn returning_machine_is_fed_from_disk() {
     assert!(attach(&mut stage, LogId::default()).fetch.is_empty(), "one read at a time");
     let entries = vec![entry(2, Payload::Noop)];
     settle(&mut stage, vec![EntriesEvent::Fetched { purpose, entries }]);
-    let actions = stage.digest_commits(&mut Vec::new());
+    let actions = tell(&mut stage, None).0;
     assert_eq!((actions.taken.len(), actions.fetch[0].1.from), (0, Index(1)));
 }
 
@@ -328,10 +328,8 @@ fn machine_with_foreign_log_is_refused() {
     let beyond = LogId::new(last.term, last.index.next());
     let other_term = LogId::new(Term(last.term.0 + 1), last.index);
     for applied in [beyond, other_term] {
-        attach(&mut stage, applied);
-        let MachineTask::Refuse(reason) = stage.next_call().unwrap().task else {
-            panic!("{applied}")
-        };
+        let (_, tasks) = tell(&mut stage, Some(attached(1, applied, "kv", "")));
+        let [MachineTask::Refuse(reason)] = &tasks[..] else { panic!("{applied}") };
         assert_contains!(reason, "fed from another log");
     }
 }

@@ -6,11 +6,13 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use protocol::internal::orders::{Answer, Order};
 use raft::command::Kind;
 use raft::consensus::{
     Config, Envelope, Index, LogId, MachineState, Membership, Message, NodeId, Raft, Restored,
 };
-use raft::pipeline::digest_commits::{CommitsEvent, DigestCommits, MachineEvent, MachineTask};
+use raft::internal::{self, LinkCall, LinkEvent};
+use raft::pipeline::digest_commits::{DigestCommits, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::{
     Condition, DigestEntries, EntriesActions, EntriesEvent, ExtraEvent, Greeting, Heard, Turn,
 };
@@ -18,7 +20,7 @@ use raft::pipeline::{Reply, SubmitOutcome};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::entries::{settle, settle_at, stage, stage_of, submission};
+use super::entries::{settle, settle_at, stage, stage_of, submission, synced};
 use crate::support::log::LogContent;
 use crate::support::membership;
 use crate::support::victim::agree_up_to;
@@ -37,6 +39,11 @@ pub(crate) trait Machine {
 
     fn execute(&mut self, task: MachineTask) -> Option<MachineEvent>;
 
+    /// Only tables get orders.
+    fn obey(&mut self, order: Order) -> Option<Answer> {
+        panic!("{:?}", LinkCall::Order(0, order))
+    }
+
     /// Returns the agenda from its last answer to a batch.
     fn told(&self) -> Option<ExtraEvent> {
         None
@@ -49,14 +56,14 @@ pub(crate) struct Node<M> {
     /// The events for the first stage at the next tick.
     pub(crate) inbox: Vec<EntriesEvent>,
     /// The events for the second stage at the next tick.
-    pub(crate) answers: Vec<MachineEvent>,
+    pub(crate) answers: Vec<LinkEvent>,
     /// Only `pass_ms` and the test move it.
     pub(crate) clock_ms: u64,
     /// While set, the state machine answers only pings, and `calls` wait.
     pub(crate) is_paused: bool,
     /// Whether the data directory takes the note that the state is doubtful.
     pub(crate) notes_doubt: bool,
-    calls: VecDeque<MachineTask>,
+    calls: VecDeque<LinkCall>,
 }
 
 /// Returns the second stage of a node without a snapshot.
@@ -116,10 +123,21 @@ impl<M: Machine> Node<M> {
         }
     }
 
+    /// Lets the link report this at the next tick.
+    pub(crate) fn tell(&mut self, event: impl Into<LinkEvent>) {
+        self.answers.push(event.into());
+    }
+
+    /// The log gets the results that the second stage has appended. Returns the messages for the peers.
+    fn sync(&mut self, actions: EntriesActions) -> Vec<Envelope> {
+        let events = synced(&self.stage, &actions).into_iter().collect();
+        [actions.send, settle_at(&mut self.stage, events, self.clock_ms).send].concat()
+    }
+
     /// Returns the messages for the peers.
     fn tick(&mut self) -> Vec<Envelope> {
         self.clock_ms += TICK_MS;
-        self.answers.extend(self.machine.tick());
+        self.answers.extend(self.machine.tick().map(LinkEvent::from));
         self.machine.told().into_iter().for_each(|agenda| self.stage.handle_extra(agenda));
         if self.notes_doubt && self.stage.result_news().is_doubtful {
             self.stage.handle_extra(ExtraEvent::DoubtNoted);
@@ -128,19 +146,35 @@ impl<M: Machine> Node<M> {
         let inbox = std::mem::take(&mut self.inbox);
         let mut sent = settle_at(&mut self.stage, inbox, self.clock_ms).send;
         loop {
-            let mut answers = self.answers.drain(..).map(CommitsEvent::Machine).collect();
-            sent.extend(self.stage.digest_commits(&mut answers).send);
-            self.calls.extend(std::iter::from_fn(|| Some(self.stage.next_call()?.task)));
+            let told = (std::mem::take(&mut self.answers), Vec::new());
+            let (actions, calls) = internal::digest_commits(&mut self.stage, told, true);
+            sent.extend(self.sync(actions));
+            self.calls.extend(calls);
             if self.is_paused {
-                self.answers.push(MachineEvent::Alive);
+                self.tell(MachineEvent::Alive);
                 return sent;
             }
-            self.answers.extend(self.calls.drain(..).filter_map(|it| self.machine.execute(it)));
+            self.answers.extend(self.calls.drain(..).filter_map(|call| match call {
+                LinkCall::Task(call) => self.machine.execute(call.task).map(LinkEvent::from),
+                LinkCall::Order(_, order) => self.machine.obey(order).map(LinkEvent::Answer),
+                LinkCall::KeepTables => None,
+            }));
             if !M::ANSWERS_AT_ONCE || self.answers.is_empty() {
                 return sent;
             }
         }
     }
+}
+
+/// Runs the second stage with one event of the link. Also returns the tasks for the state machine.
+pub(crate) fn tell(
+    stage: &mut DigestEntries,
+    event: Option<MachineEvent>,
+) -> (EntriesActions, Vec<MachineTask>) {
+    let told = event.into_iter().map(LinkEvent::from).collect();
+    let (actions, calls) = internal::digest_commits(stage, (told, Vec::new()), false);
+    let task = |call| if let LinkCall::Task(call) = call { call.task } else { panic!("{call:?}") };
+    (actions, calls.into_iter().map(task).collect())
 }
 
 pub(crate) fn attached(attachment: u64, applied: LogId, name: &str, version: &str) -> MachineEvent {

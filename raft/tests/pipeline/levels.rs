@@ -48,7 +48,7 @@ impl Node {
     /// Takes the levels that its `raft` and its store know.
     fn knowing(known: (Level, Level), id: NodeId, log: Restored, machine: Store) -> Self {
         let mut node = Self::new(id, log, commits().with_known_level(known.0), machine);
-        node.answers.push(store(known.1, node.machine.applied));
+        node.tell(store(known.1, node.machine.applied));
         node
     }
 
@@ -135,7 +135,7 @@ fn first_command_of_a_program_waits_for_the_level_that_checks_results() {
             let level = if id == NodeId(3) { third } else { Some(KNOWN) };
             let program =
                 |level| attached(0, LogId::default(), "program", &format!("1+level.{level}"));
-            node.answers.extend(level.map(program));
+            node.answers.extend(level.map(program).map(Into::into));
             node
         };
         let mut nodes = three(new, 0);
@@ -158,7 +158,7 @@ fn snapshot_of_a_new_cluster_does_not_end_the_wait_for_the_level() {
         node.stage = node.stage.with_first_command_delayed(true);
         // The level waits for the third program for two seconds.
         let program = attached(0, LogId::default(), "program", &format!("1+level.{KNOWN}"));
-        node.answers.extend((id != NodeId(3)).then_some(program));
+        node.answers.extend((id != NodeId(3)).then_some(program.into()));
         node
     };
     let mut nodes = three(new, 50);
@@ -253,7 +253,7 @@ fn newer_store_gets_a_new_command_only_after_the_raise_also_in_a_replay() {
 fn all_nodes_know_when_a_sluggish_leader_is_behind_by_the_request_timeout() {
     let slow = |id| {
         let mut node = Node::new(id, Restored::default(), commits(), Store::default());
-        node.answers.push(attached(0, LogId::default(), "slow", ""));
+        node.tell(attached(0, LogId::default(), "slow", ""));
         node
     };
     let (mut nodes, mut answers) = (three(slow, 200), Vec::new());

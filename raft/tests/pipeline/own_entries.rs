@@ -2,15 +2,14 @@
 
 use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, Payload};
-use raft::pipeline::digest_commits::CommitsEvent;
 use raft::pipeline::digest_entries::EntriesEvent;
 
-use super::fixture::{Trio, attached};
+use super::fixture::{Trio, attached, tell};
 
 /// Returns how many entries record the type of the state machine, a while after that was attached.
 fn records_of_the_type(trio: &mut Trio) -> usize {
     let attached = attached(0, LogId::default(), "counter", "1");
-    trio.stage.digest_commits(&mut vec![CommitsEvent::Machine(attached)]);
+    tell(&mut trio.stage, Some(attached));
     trio.pass(50);
     let raft = trio.stage.raft();
     let entries = raft.cached_entries(Index(1), raft.last().index, usize::MAX);

@@ -10,9 +10,10 @@ use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, Message, NodeId, Restored, RoleName};
+use raft::internal::{self, Detail, LinkEvent};
 use raft::pipeline::backlog::Backlog;
 use raft::pipeline::digest_commits::{Capture, CommitsEvent, MachineEvent, MachineTask};
-use raft::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
+use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent, ExtraEvent};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -20,6 +21,10 @@ use super::fixture::{self, Machine, attached, commits, run, three};
 use crate::support::membership;
 
 type Node = fixture::Node<Shop>;
+
+fn capture(stage: &mut DigestEntries, request: Capture) {
+    internal::digest_commits(stage, (Vec::new(), vec![CommitsEvent::Capture(request)]), false);
+}
 
 /// Answers everything with its tax.
 #[derive(Default)]
@@ -65,9 +70,14 @@ impl Node {
     /// Starts the program. It is durable if it has `applied` an entry.
     fn attach(&mut self, package: &str, applied: u64) {
         let surroundings = Surroundings::new([("tax".to_owned(), package.to_owned())]);
-        self.stage.handle_extra(ExtraEvent::Machine(Arc::new(surroundings), applied > 0));
+        let detail = Detail::Machine {
+            surroundings: Arc::new(surroundings),
+            is_durable: applied > 0,
+            lacks_program: None,
+        };
         let term = self.stage.raft().term_at(Index(applied)).unwrap_or_default();
-        self.answers.push(attached(0, LogId::new(term, Index(applied)), "shop", ""));
+        let event = attached(0, LogId::new(term, Index(applied)), "shop", "");
+        self.tell(LinkEvent::Released(event, detail));
         self.machine.loses_results = false;
     }
 
@@ -151,10 +161,7 @@ fn replay_that_differs_waits_until_it_is_undone_or_accepted() {
         node.pass_ms(2_000);
         assert_contains!(node.read(false), format!("entry {entry} gives another result"), cause);
         let (reply, mut table) = oneshot::channel();
-        node.stage.digest_commits(&mut vec![CommitsEvent::Capture(Capture {
-            at_least: Index(entry),
-            reply,
-        })]);
+        capture(&mut node.stage, Capture { at_least: Index(entry), reply });
         assert_eq!(table.try_recv().unwrap_err(), TryRecvError::Closed, "no snapshot is kept");
     }
     node.restart_with(19, "1.0");
@@ -428,7 +435,7 @@ fn results_that_can_never_be_repeated_are_accepted_once() {
 fn leader_writes_nothing_while_its_old_version_waits_at_a_switch() {
     let mut node = Node::alone_with_tax();
     node.restart_with(19, "1.0");
-    node.answers = vec![attached(0, LogId::default(), "shop", &Version(1).added_to("1"))];
+    node.answers = vec![attached(0, LogId::default(), "shop", &Version(1).added_to("1")).into()];
     node.pass_ms(2_000);
     let end = node.end();
     for (version, from) in [(1, Some(Index(1))), (2, None)] {
@@ -481,7 +488,7 @@ fn copy_in_other_surroundings_keeps_no_result_of_a_new_version_before_its_first_
     let switch = |version| Command::switch_body(Version(version), Some(Index(1)));
     nodes[0].submit(Kind::Switch, switch(1));
     run(&mut nodes, 20);
-    nodes[0].answers.push(MachineEvent::Detached { reason: String::new(), poison: None });
+    nodes[0].tell(MachineEvent::Detached { reason: String::new(), poison: None });
     nodes[0].submit(Kind::Switch, switch(2));
     run(&mut nodes, 5);
     let at_least = Index(buy(&mut nodes));
@@ -489,7 +496,7 @@ fn copy_in_other_surroundings_keeps_no_result_of_a_new_version_before_its_first_
     let stage = &mut nodes[1].stage;
     assert_eq!((stage.raft().leader(), stage.commits().applied()), (None, at_least));
     let (reply, mut table) = oneshot::channel();
-    stage.digest_commits(&mut vec![CommitsEvent::Capture(Capture { at_least, reply })]);
+    capture(stage, Capture { at_least, reply });
     assert_eq!(table.try_recv().unwrap_err(), TryRecvError::Empty);
 }
 
@@ -529,7 +536,7 @@ fn copies_that_have_replayed_in_other_surroundings_outvote_nobody() {
         buy(&mut nodes);
         for &node in replaying {
             let detached = MachineEvent::Detached { reason: "crashed".to_owned(), poison: None };
-            nodes[node].answers.push(detached);
+            nodes[node].tell(detached);
             nodes[node].attach("2.0", 0);
             nodes[node].machine.state = state;
         }

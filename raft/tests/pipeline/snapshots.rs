@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 
 use super::commits::{World, command, done, entry, entry_of, id, open, read_at, with_caller};
 use super::entries;
+use super::fixture::{attached, tell};
 use crate::support::membership;
 
 fn meta(index: u64) -> SnapshotMeta {
@@ -314,7 +315,7 @@ fn feed_continues_at_base_of_compacted_log() {
     let events = vec![taken, EntriesEvent::CompactionIndex(compact_to), EntriesEvent::FeedGone];
     let actions = entries::settle(&mut stage, events);
     assert_eq!(actions.compact, [(0, meta)]);
-    assert_eq!(stage.digest_commits(&mut Vec::new()).fetch[0].1.from, Index(16));
+    assert_eq!(tell(&mut stage, None).0.fetch[0].1.from, Index(16));
 }
 
 #[test]
@@ -383,8 +384,8 @@ fn only_machine_below_log_base_gets_snapshot() {
     let mut follower = follower();
     entries::settle(&mut follower, vec![received(4)]);
     for applied in [0, 3] {
-        entries::attach(&mut follower, id(applied));
-        assert_eq!(follower.next_call().unwrap().task, MachineTask::Restore(meta(4)));
+        let (_, tasks) = tell(&mut follower, Some(attached(1, id(applied), "kv", "")));
+        assert_eq!(tasks, [MachineTask::Restore(meta(4))]);
     }
     entries::attach(&mut follower, id(4));
     assert!(follower.commits().status().is_attached());

@@ -1,11 +1,10 @@
 //! No version of a program gets an entry of another version.
 
-use protocol::level::KNOWN;
-use protocol::machine::CommandResult;
+use protocol::level::{KNOWN, SOUND_TABLES};
 use protocol::machine::versions::{Offer, Report, Version};
 use raft::command::{Command, Kind};
-use raft::consensus::{Entry, Index, LogId, MachineState, NodeId, Restored, Term};
-use raft::pipeline::digest_commits::{MachineEvent, MachineTask, Passed};
+use raft::consensus::{Entry, Index, LogId, MachineState, NodeId, Restored};
+use raft::pipeline::digest_commits::{MachineEvent, Passed};
 use raft::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
 use raft::pipeline::machine_link::versions::{OwnFiles, Trial};
 use rand::rngs::ChaCha8Rng;
@@ -13,8 +12,9 @@ use rand::{RngExt, SeedableRng};
 use tokio::sync::oneshot;
 
 use super::commits::{World, command, entry_of, id};
-use super::fixture::{Machine, Node, attached, commits, run};
+use super::fixture::{Node, attached, commits, run};
 use super::levels::{NEXT, cluster};
+use super::tables::Tables;
 use crate::recorded::sentence;
 use crate::support::membership;
 
@@ -144,35 +144,12 @@ fn skipped_entry_at_which_migrations_fail_still_breaks_the_program() {
     }
 }
 
-/// Tables that apply everything.
-#[derive(Default)]
-struct Tables {
-    applied: LogId,
-    version: u64,
-    /// Each entry, with the version that has got it.
-    got: Vec<(u64, u64)>,
-}
-
-impl Machine for Tables {
-    fn execute(&mut self, task: MachineTask) -> Option<MachineEvent> {
-        assert!(!matches!(task, MachineTask::Discard(_)), "{task:?}");
-        let MachineTask::Apply { entries, .. } = task else { return None };
-        let mut results = Vec::new();
-        for entry in entries.decode().unwrap() {
-            self.applied = LogId::new(Term(entry.header.term), self.applied.index.next());
-            self.got.push((self.applied.index.0, self.version));
-            results.push(CommandResult::Skipped);
-        }
-        Some(MachineEvent::Applied { results })
-    }
-}
-
 impl Node<Tables> {
     /// Starts the program of this version. Returns the version that the node then needs.
     fn start(&mut self, version: u64) -> Option<u64> {
         self.machine.version = version;
         let name = Version(version).added_to(&format!("1+level.{KNOWN}+tables"));
-        self.answers.push(attached(0, self.machine.applied, "program", &name));
+        self.tell(attached(0, self.machine.applied, "program", &name));
         self.pass_ms(2_000);
         self.stage.commits().status().versions.needed.map(|it| it.0)
     }
@@ -186,8 +163,10 @@ impl Node<Tables> {
     }
 }
 
+/// At this level, each copy runs each command, and so needs the version of its time.
 #[test]
 fn tables_pass_a_switch_without_a_snapshot_and_again_if_they_are_lost() {
+    let commits = || commits().with_known_level(SOUND_TABLES);
     let mut node = Node::new(NodeId(1), Restored::default(), commits(), Tables::default());
     node.inbox.push(EntriesEvent::Bootstrap(membership(&[1], &[])));
     node.start(1);
@@ -263,7 +242,7 @@ fn voter_that_lacks_the_broken_version_does_not_hold_up_the_corrected_one() {
         for (place, node) in nodes.iter_mut().enumerate() {
             let poison = (place != lacking).then_some(node.machine.applied.index.next());
             let failed = MachineEvent::Detached { reason: "it ended".to_owned(), poison };
-            node.answers.push(failed);
+            node.tell(failed);
         }
         run(&mut nodes, 20);
         if restarts {
@@ -295,8 +274,8 @@ fn entry_is_not_taken_from_a_corrected_version_before_that_has_failed() {
             if let Some(failed) = failed {
                 let running = Version(failed).added_to(&format!("9.0.0+level.{NEXT}"));
                 let (reason, poison) = ("it ended".to_owned(), Some(entry));
-                node.answers.push(attached(0, node.machine.applied, "kv", &running));
-                node.answers.push(MachineEvent::Detached { reason, poison });
+                node.tell(attached(0, node.machine.applied, "kv", &running));
+                node.tell(MachineEvent::Detached { reason, poison });
             }
             let report = Report { offer: Some(offer), ..Report::default() };
             let trial = Some(Trial { offer, replaces, outcome: Ok(()) });

@@ -20,7 +20,7 @@ use crate::session::SessionTable;
 /// An event for this stage.
 #[derive(Debug)]
 pub enum CommitsEvent {
-    /// From a link to the state machine that tells no details.
+    /// From the link of a released program, which tells no details and carries no orders.
     Machine(MachineEvent),
     /// A new snapshot needs the session table.
     Capture(Capture),
@@ -114,7 +114,8 @@ pub enum MachineEvent {
 
 /// An event from the link, with all that belongs to it. [`MachineEvent`] is released, and cannot grow.
 #[derive(Debug)]
-pub(crate) enum LinkEvent {
+pub enum LinkEvent {
+    /// From any state machine.
     Released(MachineEvent, Detail),
     /// To an [`Order`].
     Answer(Answer),
@@ -124,11 +125,14 @@ pub(crate) enum LinkEvent {
 
 /// What the link knows beyond a [`MachineEvent`].
 #[derive(Debug)]
-pub(crate) enum Detail {
+pub enum Detail {
+    /// Nothing.
     None,
-    /// With [`MachineEvent::Attached`]: what the program runs on, and whether its state survives its restart.
+    /// With [`MachineEvent::Attached`].
     Machine {
+        /// What the program runs on.
         surroundings: Arc<Surroundings>,
+        /// Whether its state survives its restart.
         is_durable: bool,
         /// Why the program does not run, if its tables are attached without it.
         lacks_program: Option<Arc<str>>,
@@ -142,17 +146,6 @@ pub(crate) enum Detail {
 impl From<MachineEvent> for LinkEvent {
     fn from(event: MachineEvent) -> Self {
         Self::Released(event, Detail::None)
-    }
-}
-
-/// A released program that runs the link itself gets no details, and can send no orders.
-impl From<LinkEvent> for CommitsEvent {
-    fn from(event: LinkEvent) -> Self {
-        Self::Machine(if let LinkEvent::Released(event, _) = event {
-            event
-        } else {
-            MachineEvent::Alive
-        })
     }
 }
 

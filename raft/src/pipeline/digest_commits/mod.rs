@@ -80,7 +80,7 @@ pub struct DigestCommits {
     /// The entry to take next. It goes back for a state machine that lacks older entries.
     next: Index,
     /// The limits for batches and queries in flight also limit these.
-    pub(super) calls: VecDeque<LinkCall>,
+    pub(crate) calls: VecDeque<LinkCall>,
     machine: Machine,
     /// Type of the attached state machine.
     machine_name: String,
@@ -189,7 +189,10 @@ impl DigestCommits {
     pub fn handle(&mut self, events: &mut Vec<CommitsEvent>) {
         for event in events.drain(..) {
             match event {
-                CommitsEvent::Machine(event) => self.on_link_event(event.into()),
+                CommitsEvent::Machine(event) => {
+                    self.once.lacks_orders = true;
+                    self.on_link_event(event.into());
+                }
                 CommitsEvent::Capture(capture) => self.captures.wait(capture, self.now),
             }
         }
@@ -366,14 +369,6 @@ impl DigestCommits {
         self.calls.extend(order.map(|it| LinkCall::Order(self.attachment, it)));
     }
 
-    /// Removes the oldest call for the state machine.
-    pub fn next_call(&mut self) -> Option<MachineCall> {
-        match self.calls.pop_front_if(|call| matches!(call, LinkCall::Task(_)))? {
-            LinkCall::Task(call) => Some(call),
-            LinkCall::Order(..) | LinkCall::KeepTables => None,
-        }
-    }
-
     /// Sets the time, in ticks.
     pub fn tick(&mut self, now: u64) {
         self.now = now;
@@ -526,7 +521,7 @@ impl DigestCommits {
         self.drain(&Arc::clone(&self.reason));
     }
 
-    pub(super) fn on_link_event(&mut self, event: LinkEvent) {
+    pub(crate) fn on_link_event(&mut self, event: LinkEvent) {
         let (event, detail) = match event {
             LinkEvent::Released(event, detail) => (event, detail),
             LinkEvent::Answer(answer) => return self.on_answer(answer),

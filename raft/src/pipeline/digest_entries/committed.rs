@@ -5,7 +5,7 @@ use crate::consensus::{
     Entry, Fetch, Index, Input, LogId, MachineState, Proposal, ProposalId, Raft, RoleName,
 };
 use crate::pipeline::digest_commits::{
-    CommitsEvent, DigestCommits, LinkCall, LinkEvent, MAX_QUEUED_BYTES, MachineCall,
+    CommitsEvent, DigestCommits, LinkCall, LinkEvent, MAX_QUEUED_BYTES,
 };
 
 /// A follower gives this many entries to its state machine without waiting for the next tick.
@@ -88,23 +88,14 @@ impl Feed {
 }
 
 impl DigestEntries {
-    /// Runs the second stage on its events and on the committed entries. Call it after each
-    /// [`Self::handle`], and then take the calls with [`Self::next_call`].
+    /// Runs the second stage on the events of the link, on its other events, and on the committed entries. Call it after
+    /// each [`Self::handle`], and then take the calls with [`Self::next_link_call`].
     ///
     /// One run takes at most [`MAX_QUEUED_BYTES`] of entries, so that a long replay does not delay
     /// the heartbeats. The next event or tick continues it.
-    pub fn digest_commits(&mut self, events: &mut Vec<CommitsEvent>) -> EntriesActions {
-        self.run_second_stage(&mut Vec::new(), events, false)
-    }
-
-    /// Like [`Self::digest_commits`], but a follower takes entries only once a tick, unless there
-    /// are many. No caller waits for them, so its state machine need not wake up for each batch.
-    pub fn digest_commits_in_bulk(&mut self, events: &mut Vec<CommitsEvent>) -> EntriesActions {
-        self.run_second_stage(&mut Vec::new(), events, true)
-    }
-
-    /// Does the work of [`Self::digest_commits`], or with `is_in_bulk` that of [`Self::digest_commits_in_bulk`].
-    /// It also takes the events of the link with their details.
+    ///
+    /// With `is_in_bulk`, a follower takes entries only once a tick, unless there are many. No caller waits for them, so
+    /// its state machine need not wake up for each batch.
     pub(crate) fn run_second_stage(
         &mut self,
         link: &mut Vec<LinkEvent>,
@@ -185,8 +176,8 @@ impl DigestEntries {
     }
 
     /// Removes the oldest call for the state machine.
-    pub fn next_call(&mut self) -> Option<MachineCall> {
-        self.commits.next_call()
+    pub(crate) fn next_link_call(&mut self) -> Option<LinkCall> {
+        self.commits.calls.pop_front()
     }
 
     /// Tells the core that the state machine has started or stopped working.
@@ -217,11 +208,6 @@ impl DigestEntries {
             self.commits.begin_feeding(applied);
         }
     }
-}
-
-/// Like [`DigestEntries::next_call`], for a link that also takes orders.
-pub fn next_link_call(stage: &mut DigestEntries) -> Option<LinkCall> {
-    stage.commits.calls.pop_front()
 }
 
 /// Returns why a state machine that has applied `applied` does not fit this log. A state

@@ -19,12 +19,14 @@ impl Progress {
     }
 }
 
-/// Returns after how many ticks the stage has something to do that must not be late.
-pub(crate) fn due_in_ticks(stage: &DigestEntries) -> u32 {
-    let is_busy = stage.handover.is_draining
-        || !stage.transfers.is_empty()
-        || stage.commits.applied() < stage.raft().last().index;
-    let work_in_ms = stage.controllers.timers.due_in_ms(stage.clock.next_stamp_ms());
-    let work_in = u32::try_from(work_in_ms / stage.tick_ms.max(1)).unwrap_or(u32::MAX);
-    if is_busy { 1 } else { stage.raft().due_in_ticks().min(work_in) }
+impl DigestEntries {
+    /// Returns after how many ticks the stage has something to do that must not be late.
+    pub(crate) fn due_in_ticks(&self) -> u32 {
+        let is_busy = self.handover.is_draining
+            || !self.transfers.is_empty()
+            || self.commits.applied() < self.raft().last().index;
+        let work_in_ms = self.controllers.timers.due_in_ms(self.clock.next_stamp_ms());
+        let work_in = u32::try_from(work_in_ms / self.tick_ms.max(1)).unwrap_or(u32::MAX);
+        if is_busy { 1 } else { self.raft().due_in_ticks().min(work_in) }
+    }
 }

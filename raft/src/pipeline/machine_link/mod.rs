@@ -10,25 +10,6 @@ mod ping;
 mod restore;
 pub mod versions;
 
-/// For released programs.
-pub mod record {
-    use tokio::sync::{mpsc, watch::Receiver};
-
-    use crate::consensus::NodeId;
-    use crate::pipeline::{digest_commits::CommitsStatus, digest_entries::EntriesEvent};
-
-    /// Has nothing to do: the first stage records the type of the state machine by itself.
-    #[allow(clippy::unused_async, reason = "the signature is released")]
-    pub async fn run(
-        _: NodeId,
-        _: mpsc::Sender<EntriesEvent>,
-        _: Receiver<super::KnownMachine>,
-        _: Receiver<Option<NodeId>>,
-        _: Receiver<CommitsStatus>,
-    ) {
-    }
-}
-
 use std::convert::Infallible;
 use std::fmt::Display;
 use std::pin::pin;
@@ -55,13 +36,12 @@ use tokio::time::{Instant, timeout};
 pub use self::known::KnownMachine;
 pub(crate) use self::ping::while_alive;
 pub use self::restore::{SnapshotPieces, SnapshotSource, SourceError};
+pub use crate::released::link::{record, run};
 
 use crate::backoff::Backoff;
 use crate::consensus::{Index, LogId, NodeId, Term};
 use crate::deadline;
-use crate::pipeline::digest_commits::{
-    CommitsEvent, Detail, LinkCall, LinkEvent, MachineCall, MachineEvent, MachineTask,
-};
+use crate::pipeline::digest_commits::{Detail, LinkCall, LinkEvent, MachineEvent, MachineTask};
 
 /// After a program has not started for this long, its tables may go on without it.
 const PROGRAM_WAIT: Duration = Duration::from_secs(1);
@@ -117,25 +97,13 @@ type CallResult = Result<LinkEvent, Down>;
 
 /// Runs until `events` or `calls` is closed. Restores a state machine that is behind the log from
 /// `snapshots`. Publishes in `known` what the state machine reports about itself.
-pub async fn run(
+pub(crate) async fn serve(
     endpoint: Endpoint,
     identity: RaftIdentity,
     snapshots: Arc<dyn SnapshotSource>,
     known: watch::Sender<KnownMachine>,
-    events: mpsc::Sender<CommitsEvent>,
-    calls: mpsc::Receiver<MachineCall>,
-) {
-    run_for(endpoint, identity, snapshots, known, events, calls).await;
-}
-
-/// Like [`run`], for queues that may have orders, and the details of the events.
-pub(crate) async fn run_for<E: From<LinkEvent>, C: Into<LinkCall>>(
-    endpoint: Endpoint,
-    identity: RaftIdentity,
-    snapshots: Arc<dyn SnapshotSource>,
-    known: watch::Sender<KnownMachine>,
-    events: mpsc::Sender<E>,
-    calls: mpsc::Receiver<C>,
+    events: mpsc::Sender<LinkEvent>,
+    calls: mpsc::Receiver<LinkCall>,
 ) {
     let backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
     let mut switch_backoff = Backoff::new(Duration::from_millis(5), Duration::from_secs(1));
@@ -193,13 +161,13 @@ pub(crate) async fn run_for<E: From<LinkEvent>, C: Into<LinkCall>>(
     }
 }
 
-struct Link<E, C> {
+struct Link {
     endpoint: Endpoint,
     identity: RaftIdentity,
     snapshots: Arc<dyn SnapshotSource>,
     known: watch::Sender<KnownMachine>,
-    events: mpsc::Sender<E>,
-    calls: mpsc::Receiver<C>,
+    events: mpsc::Sender<LinkEvent>,
+    calls: mpsc::Receiver<LinkCall>,
     backoff: Backoff,
     /// The last connection ended with a refusal, which will probably be repeated.
     was_refused: bool,
@@ -211,10 +179,9 @@ struct Link<E, C> {
     fails_since: Option<Instant>,
 }
 
-impl<E: From<LinkEvent>, C: Into<LinkCall>> Link<E, C> {
+impl Link {
     async fn send(&self, event: impl Into<LinkEvent>) -> Result<(), Down> {
-        let sent = self.events.send(event.into().into()).await;
-        sent.map_err(|_closed| Down::Closed)
+        self.events.send(event.into()).await.map_err(|_closed| Down::Closed)
     }
 
     /// Remembers a failure. A panic ends the process, so it also explains the lost connections.
@@ -241,7 +208,7 @@ impl<E: From<LinkEvent>, C: Into<LinkCall>> Link<E, C> {
         let mut may_keep_tables = false;
         // The other calls are for an earlier connection.
         while let Ok(call) = self.calls.try_recv() {
-            may_keep_tables |= matches!(call.into(), LinkCall::KeepTables);
+            may_keep_tables |= matches!(call, LinkCall::KeepTables);
         }
         let has_waited = self.fails_since.is_some_and(|since| since.elapsed() >= PROGRAM_WAIT);
         let connection = self.attach(attachment, may_keep_tables && has_waited).await?;
@@ -347,8 +314,7 @@ impl<E: From<LinkEvent>, C: Into<LinkCall>> Link<E, C> {
                 Some(result) = batches.next() => result?,
                 Some(result) = others.next() => result?,
                 call = self.calls.recv() => {
-                    let call: LinkCall = call.ok_or(Down::Closed)?.into();
-                    match call {
+                    match call.ok_or(Down::Closed)? {
                         LinkCall::Task(call) if call.attachment == attachment => {
                             self.begin(&client, call.task, &mut batches, &mut others).await?;
                         }
@@ -544,15 +510,12 @@ async fn complete(
 /// Reports regularly that the process of the state machine answers.
 async fn report_pings(
     client: StateMachineServiceClient,
-    events: mpsc::Sender<impl From<LinkEvent>>,
+    events: mpsc::Sender<LinkEvent>,
 ) -> Result<Infallible, Down> {
     loop {
         match ping::next_ping(&client).await {
             Ok(false) => return Err(Down::Ended),
-            Ok(true) => {
-                let alive = LinkEvent::from(MachineEvent::Alive).into();
-                events.send(alive).await.map_err(|_closed| Down::Closed)?;
-            }
+            Ok(true) => events.send(MachineEvent::Alive.into()).await.or(Err(Down::Closed))?,
             Err(RpcError::DeadlineExceeded) => {
                 return Err(Down::Broken("its process does not answer".to_owned()));
             }

@@ -26,7 +26,7 @@ const AWAIT_PAUSE: Duration = Duration::from_millis(100);
 pub(super) async fn report_attempts(
     client: StateMachineServiceClient,
     can: Capabilities,
-    events: mpsc::Sender<impl From<LinkEvent>>,
+    events: mpsc::Sender<LinkEvent>,
 ) -> Result<Infallible, Down> {
     if !can.has_tables || can.level < Some(WORKFLOWS_LEVEL) {
         return std::future::pending().await;
@@ -37,10 +37,7 @@ pub(super) async fn report_attempts(
         match client.query(deadline(MAX_DEADLINE), request).await {
             Ok(Ok(CommandResult::Done(new))) if let Ok(new) = new[..].try_into() => {
                 count = u64::from_be_bytes(new);
-                events
-                    .send(LinkEvent::AttemptEnded.into())
-                    .await
-                    .map_err(|_closed| Down::Closed)?;
+                events.send(LinkEvent::AttemptEnded).await.map_err(|_closed| Down::Closed)?;
             }
             Ok(_) | Err(_) => tokio::time::sleep(AWAIT_PAUSE).await,
         }

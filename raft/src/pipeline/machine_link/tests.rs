@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 use super::versions::{OwnFiles, VersionLink};
 use super::*;
 use crate::consensus::{Membership, SnapshotMeta};
-use crate::pipeline::digest_commits::CommitsStatus;
+use crate::pipeline::digest_commits::{CommitsStatus, MachineCall};
 use crate::recorded::sentence;
 
 /// Timeout of each step.
@@ -80,8 +80,8 @@ impl SnapshotSource for Memory {
 /// A link to a state machine that is empty at each start.
 struct World {
     listener: Listener,
-    told: mpsc::Receiver<CommitsEvent>,
-    calls: mpsc::Sender<MachineCall>,
+    told: mpsc::Receiver<LinkEvent>,
+    calls: mpsc::Sender<LinkCall>,
     opened: mpsc::Receiver<LogId>,
     /// The state machine of the last connection.
     machine: Option<MachineHandle<Register>>,
@@ -100,7 +100,7 @@ impl World {
         let identity = RaftIdentity { cluster: 1, node: NodeId(2), boot: 3 };
         let endpoint = Endpoint::Unix(socket);
         let source = Arc::new(Memory { applied, disk, opened: opening });
-        tokio::spawn(run(endpoint, identity, source, watch::Sender::default(), events, queue));
+        tokio::spawn(serve(endpoint, identity, source, watch::Sender::default(), events, queue));
         Self { listener, told, calls, opened, machine: None, _dir: dir }
     }
 
@@ -135,12 +135,12 @@ impl World {
 
     async fn hear(&mut self) -> MachineEvent {
         let event = timeout(TIMEOUT, self.told.recv()).await;
-        let Ok(Some(CommitsEvent::Machine(event))) = event else { panic!("{event:?}") };
+        let Ok(Some(LinkEvent::Released(event, _))) = event else { panic!("{event:?}") };
         event
     }
 
     async fn call(&self, attachment: u64, task: MachineTask) {
-        self.calls.send(MachineCall { attachment, task }).await.unwrap();
+        self.calls.send(MachineCall { attachment, task }.into()).await.unwrap();
     }
 
     async fn restore(&self, attachment: u64) {
@@ -360,7 +360,7 @@ async fn unreachable_machine_is_reported_with_its_socket() {
     let World { listener, mut told, calls: _calls, .. } = World::new(LAST, Disk::Gone).await;
     drop(listener);
     let event = timeout(TIMEOUT, told.recv()).await.unwrap();
-    let Some(CommitsEvent::Machine(MachineEvent::Detached { reason, .. })) = event else {
+    let Some(LinkEvent::Released(MachineEvent::Detached { reason, .. }, _)) = event else {
         panic!("{event:?}")
     };
     assert!(reason.starts_with("cannot connect to unix:"), "{reason}");

@@ -26,7 +26,6 @@ use protocol::machine::versions::Version;
 
 pub(in crate::pipeline) use self::queue::Queue;
 pub(in crate::pipeline) use self::runner::{Runner, Situation};
-use super::DigestCommits;
 use super::answers::outcome;
 use super::batches::{Batches, Sent};
 use super::callers::Callers;
@@ -51,22 +50,15 @@ pub(in crate::pipeline) struct Once {
     knows_of_failure: bool,
     /// The repetition that was in flight when the connection ended. The tables may have applied it.
     unconfirmed: Vec<(Sent, CommandResult)>,
-    /// See [`with_orders`].
-    has_orders: bool,
-}
-
-/// Tells the stage that its link to the state machine carries orders. A link that was written against the
-/// released [`DigestCommits::next_call`] does not, so it keeps tables at the last level that needs none.
-pub fn with_orders(mut stage: DigestCommits) -> DigestCommits {
-    stage.once.has_orders = true;
-    stage
+    /// Whether the link is that of a released program. It keeps tables at the last level that needs no orders.
+    pub(super) lacks_orders: bool,
 }
 
 impl Once {
     /// Returns the highest level at which this stage can drive such a state machine.
     pub(super) fn usable_level(&self, can: Capabilities) -> Option<Level> {
         can.level
-            .map(|it| if can.has_tables && !self.has_orders { it.min(SOUND_TABLES) } else { it })
+            .map(|it| if can.has_tables && self.lacks_orders { it.min(SOUND_TABLES) } else { it })
     }
 
     /// Returns the order that runs the next batch, if one is due.

@@ -7,7 +7,7 @@ use protocol::internal::orders::{Answer, Ran, Repeated, Run};
 use protocol::machine::{CommandResult, PROGRAM_TYPE};
 use tokio::sync::oneshot;
 
-use super::super::{LinkCall, LinkEvent, MachineEvent, MachineTask, Read};
+use super::super::{DigestCommits, LinkCall, LinkEvent, MachineEvent, MachineTask, Read};
 use super::*;
 use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{LogId, Payload, ReadId, Term};
@@ -56,7 +56,7 @@ fn commit(stage: &mut DigestCommits, payload: Bytes) -> usize {
 
 /// Entries 3 and 4 are commands without a result.
 fn with_two_commands() -> DigestCommits {
-    let mut stage = attached(with_orders(DigestCommits::new(Index(1), None)));
+    let mut stage = attached(DigestCommits::new(Index(1), None));
     let begin = [
         command(Kind::Level, Command::level_body(RESULTS_LEVEL)),
         Tagged::ResultsBegin {}.encode(),
@@ -89,13 +89,6 @@ fn read_waits_for_the_result_of_each_command_up_to_its_index() {
     let read = Read::new("q".into(), u64::MAX, Backlog::default(), reply);
     stage.reads.add(ReadId(1), read, Some(Index(4)));
     assert_eq!([3, 4].map(|index| commit_result(&mut stage, index)), [0, 1]);
-}
-
-#[test]
-fn link_that_carries_no_orders_keeps_tables_below_the_level_of_results() {
-    let new = || DigestCommits::new(Index(1), None);
-    let known = [new(), with_orders(new())].map(|stage| attached(stage).levels.status().known);
-    assert_eq!(known, [Some(SOUND_TABLES), Some(RESULTS_LEVEL)]);
 }
 
 /// Found by a test of real processes: the client of a command that had hung was told that it was applied.
