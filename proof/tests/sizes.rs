@@ -4,9 +4,11 @@
 //! It gets there by small steps that each look harmless, so a test has to say when to stop. A failure
 //! says what to do instead. To raise a limit is never the answer.
 //!
+//! A free function that borrows a type of its crate counts as a method of that type, because it can do the same.
+//!
 //! The sources are read as text, in the layout that rustfmt gives them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -26,22 +28,26 @@ const MAX_FILE_LINES: usize = 720;
 const USUAL: Size = Size { fields: 30, methods: 60 };
 
 /// The types that have another limit. Lower it when a type shrinks, and add no type that is too large.
-const OWN_LIMITS: [(&str, &str, Size); 12] = [
-    ("DigestCommits", "raft/src/pipeline/digest_commits/mod.rs", Size { fields: 30, methods: 72 }),
-    ("DigestEntries", "raft/src/pipeline/digest_entries.rs", Size { fields: 28, methods: 72 }),
-    ("ClientServer", "raft/src/api/calls/mod.rs", Size { methods: 72, ..USUAL }),
-    ("OperatorServer", "raft/src/api/operator/mod.rs", Size { methods: 66, ..USUAL }),
-    ("Replica", "raft/src/consensus/replica.rs", Size { methods: 70, ..USUAL }),
-    ("Swim", "member/src/swim/mod.rs", Size { methods: 69, ..USUAL }),
-    ("Batch", "state-machine/src/kv/batch.rs", Size { methods: 77, ..USUAL }),
+const OWN_LIMITS: [(&str, &str, Size); 13] = [
+    ("DigestCommits", "raft/src/pipeline/digest_commits/mod.rs", Size { fields: 30, methods: 73 }),
+    ("DigestEntries", "raft/src/pipeline/digest_entries.rs", Size { fields: 28, methods: 74 }),
+    ("ClientServer", "raft/src/api/calls/mod.rs", Size { methods: 80, ..USUAL }),
+    ("OperatorServer", "raft/src/api/operator/mod.rs", Size { methods: 73, ..USUAL }),
+    ("Replica", "raft/src/consensus/replica.rs", Size { methods: 73, ..USUAL }),
+    ("Sessions", "raft/src/session/mod.rs", Size { methods: 61, ..USUAL }),
+    ("Swim", "member/src/swim/mod.rs", Size { methods: 70, ..USUAL }),
+    ("Batch", "state-machine/src/kv/batch.rs", Size { methods: 78, ..USUAL }),
     // Each program in Rust sees all of these methods.
     ("Machine", "state-machine/src/machine.rs", Size { methods: 42, ..USUAL }),
     // These are lists of independent values, with hardly a method.
     ("Settings", "raft/src/settings.rs", Size { fields: 60, methods: 10 }),
-    ("Config", "raft/src/settings/checks.rs", Size { fields: 50, methods: 10 }),
+    ("Config", "raft/src/settings/checks.rs", Size { fields: 50, methods: 13 }),
     ("Metrics", "raft/src/counters.rs", Size { fields: 40, methods: 10 }),
     ("Answer", "state-machine/src/program/message.rs", Size { fields: 40, methods: 20 }),
 ];
+
+/// Connections. A function that borrows one sends requests through it, as it would write to a file, and adds no job to it.
+const HANDLES: [&str; 2] = ["Sql", "Client"];
 
 /// Lines with an error that is only text. Most are released signatures.
 const MAX_ERRORS_AS_TEXT: usize = 83;
@@ -128,6 +134,28 @@ fn blocks(text: &str) -> Vec<(&str, bool, Size)> {
     blocks
 }
 
+/// Returns the types that the free functions of a file borrow, or take in an `Arc`, once for each function.
+fn borrowed_types(text: &str) -> Vec<&str> {
+    let (mut types, mut at) = (Vec::new(), 0);
+    for line in text.split_inclusive('\n') {
+        if ["fn ", "async fn ", "const fn "]
+            .iter()
+            .any(|it| without_visibility(line).starts_with(it))
+        {
+            let head = text[at..].split(" {\n").next().unwrap_or("");
+            let parameters = head.split(") ->").next().unwrap_or("");
+            let marks = parameters.match_indices('&').chain(parameters.match_indices("Arc<"));
+            let name = |(at, mark): (usize, &str)| {
+                let mut words = parameters[at + mark.len()..].split(' ');
+                words.find(|it| !it.starts_with('\'') && *it != "mut").map(first_word)
+            };
+            types.extend(marks.filter_map(name).collect::<BTreeSet<_>>());
+        }
+        at += line.len();
+    }
+    types
+}
+
 /// Returns the size of each type, by its name and the file that declares it. If several types have one
 /// name, an `impl` belongs to the nearest.
 fn types(sources: &Sources) -> BTreeMap<(&str, &Path), Size> {
@@ -140,13 +168,17 @@ fn types(sources: &Sources) -> BTreeMap<(&str, &Path), Size> {
                 impls.push((name, file, size));
             }
         }
+        let is_test = file.iter().any(|it| it.to_string_lossy().contains("tests"));
+        let borrowed =
+            borrowed_types(text).into_iter().filter(|it| !is_test && !HANDLES.contains(it));
+        impls.extend(borrowed.map(|name| (name, file, Size { fields: 0, methods: 1 })));
     }
     for (name, file, more) in impls {
         let nearness = |other: &Path| {
             let other = other.with_extension("");
             other.iter().zip(&file.with_extension("")).take_while(|(a, b)| a == b).count()
         };
-        let named = types.iter_mut().filter(|((other, _), _)| *other == name);
+        let named = types.iter_mut().filter(|((other, at), _)| *other == name && nearness(at) > 0);
         if let Some((_, size)) = named.max_by_key(|((_, other), _)| nearness(other)) {
             size.methods += more.methods;
         }
@@ -172,7 +204,7 @@ fn outgrown_types(sources: &Sources, own_limits: &[(&str, &str, Size)]) -> Vec<S
             faults.push(format!(
                 "{place} has {} methods, and its limit is {}. Move the methods of one job to a type \
                  that owns the state of that job. Let it read a view and return a verdict, as the \
-                 types in raft/src/checks do. A further file with `impl {name}` does not help.",
+                 types in raft/src/checks do. Neither a further file with `impl {name}` helps, nor a free function.",
                 size.methods, limit.methods
             ));
         }
@@ -281,6 +313,23 @@ fn methods_are_counted_across_files_for_the_nearest_type_of_that_name() {
     assert_eq!(faults[1], "`Gone` is not in c/src/a.rs. Correct OWN_LIMITS.");
     let faults = outgrown_types(&sources, &[("S", "c/src/a.rs", Size { fields: 1, methods: 61 })]);
     assert!(matches!(&faults[..], [it] if it.contains("has 2 fields, and its limit is 1. Find ")));
+}
+
+#[test]
+fn free_function_counts_for_each_type_of_its_crate_that_it_borrows() {
+    let functions = "pub(crate) async fn f(\n    a: &'a mut S,\n    b: &S,\n) -> &U {\n    let _: &U;\n}\n\
+                     fn g(s: Arc<S>, u: U, v: Option<&V>) {\n}\n";
+    let sources = Sources::from(
+        [
+            ("c/src/a.rs", "struct S;\nstruct U;\nstruct V;\n"),
+            ("c/src/b.rs", functions),
+            ("c/src/tests.rs", functions),
+            ("other/src/b.rs", functions),
+        ]
+        .map(|(file, text)| (file.into(), text.to_owned())),
+    );
+    let sizes: Vec<_> = types(&sources).iter().map(|(it, size)| (it.0, size.methods)).collect();
+    assert_eq!(sizes, [("S", 2), ("U", 0), ("V", 1)]);
 }
 
 #[test]
