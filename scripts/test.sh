@@ -5,6 +5,7 @@
 #   test.sh --all             what CI runs: every test, and one short scenario of each kind
 #   test.sh --long [STAGE…]   the long forms and the searches [all of them]
 #
+# PYTHONS names interpreters for the tests of the Python package [python3].
 # CONTRIBUTING.md says which stage is where, and why.
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
@@ -39,21 +40,35 @@ export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 ((${#long[@]} > 0)) || export SEEDS=${SEEDS:-50} DAMAGE_IMAGES=${DAMAGE_IMAGES:-40000} DAMAGE_FLIPS=${DAMAGE_FLIPS:-20000}
 
 work=$(mktemp -d)
+touch "$work/times"
 declare -A background=()
 # Stages and tests add a line for what cannot run on this machine.
 export SKIPPED_TESTS=$work/skipped
-trap 'kill -- "${background[@]/#/-}" 2>/dev/null; rm -rf "$work"' EXIT
+trap '(($? == 0)) || sort -k4,4n "$work/times"; kill -- "${background[@]/#/-}" 2>/dev/null; rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM HUP
 
+# Prints the CPU seconds of all ended children of a shell.
+cpu_seconds() { # PID
+  local stat
+  read -r -a stat <"/proc/$1/stat"
+  echo $(((stat[15] + stat[16]) / 100))
+}
+
+# Stages run beside each other, so their CPU time tells best what they cost.
 stage() { # NAME COMMAND…
-  local name=$1 began=$SECONDS
+  local name=$1 shell began=$SECONDS code=0
   shift
   printf '\n== %s\n' "$name"
-  if ! "$@"; then
-    printf '\nscripts/test.sh: FAILED in %s, after %d s: %s\n' "$name" $((SECONDS - began)) "$*"
-    exit 1
-  fi
-  printf -- '-- %s: %d s\n' "$name" $((SECONDS - began)) | tee -a "$work/times"
+  # In a shell of its own, which has no other children.
+  (
+    "$@" || code=1
+    shell=$BASHPID
+    printf -- '-- %-16s from %4d s, for %4d s, with %4d s of CPU\n' "$name" "$began" $((SECONDS - began)) \
+      "$(cpu_seconds "$shell")" | tee -a "$work/times"
+    exit "$code"
+  ) && return
+  printf '\nscripts/test.sh: FAILED in %s, after %d s: %s\n' "$name" $((SECONDS - began)) "$*"
+  exit 1
 }
 
 # Tests of real processes mostly wait. Other stages use that time.
@@ -79,12 +94,8 @@ lacks() { # PROGRAM WHAT_IS_SKIPPED
   ! command -v "$1" >/dev/null && echo "$2: $1 is not installed" >>"$SKIPPED_TESTS"
 }
 
-lacks_module() { # MODULE WHAT_IS_SKIPPED
-  ! "$python" -c "import $1" 2>/dev/null && echo "$2: the Python package $1 is not installed" >>"$SKIPPED_TESTS"
-}
-
-# The Python that has the packages of the tests.
-python=$(dirname "$(command -v pytest || command -v python3)")/python3
+# It has the packages and the tools of the tests.
+PATH=$(realpath -m "$target")/python/bin:$PATH
 
 # Packages that use the workspace, but do not belong to it.
 outside=(scripts/etcd-bench proof/fuzz)
@@ -97,18 +108,15 @@ format() {
 
 # examples.sh checks Go and JavaScript.
 scripts() {
-  local script files mypy=(mypy --cache-dir "$work/mypy")
+  local script files
   # Without the links.
   mapfile -t files < <(find scripts docker .ci -type f \( -name '*.sh' -o -name run \))
   for script in "${files[@]}"; do bash -n "$script" || return 1; done
-  lacks shellcheck "lints of scripts" || shellcheck "${files[@]}" || return 1
-  lacks ruff "lints of Python" || ruff check --no-cache || return 1
-  lacks mypy "types of Python" && return
-  "${mypy[@]}" --strict scripts/etcd_copy.py scripts/{bench,checks,scenarios}/*.py &&
-    # The helper file has no annotations. Those that it gets are checked.
-    "${mypy[@]}" --disable-error-code var-annotated --disable-error-code has-type examples/python/outrigger.py || return 1
-  lacks_module "fastapi, msgspec, sqlmodel, alembic" "types of the Python package" ||
-    MYPYPATH=python "${mypy[@]}" --strict python/outrigger outrigger/src/init/python examples/{shop,invoices,seats.py,backfill.py}
+  lacks shellcheck "lints of scripts" || shellcheck "${files[@]}"
+}
+
+python_tools() {
+  scripts/checks/python.sh setup ${all:+--all}
 }
 
 # Clippy compiles the workspace, so that the lints need no second build.
@@ -132,7 +140,7 @@ earlier_release() {
 tests() { # [PART_OF_A_NAME…]
   local profile=default filter=(--skip slow_) PATH=$PATH
   [[ -z $all ]] || profile=all filter=()
-  # They start Python thousands of times, and need no package. With pyenv, each start would take seven times as long.
+  # They start Python thousands of times, and must work without any package.
   python3 -m venv --without-pip "$work/python" 2>/dev/null && PATH=$work/python/bin:$PATH
   if cargo nextest --version >/dev/null 2>&1; then
     linted nextest run --profile "$profile" --cargo-quiet "$@"
@@ -170,40 +178,29 @@ scenario() { # NAME ARGUMENTS…
 }
 
 web_service() {
-  lacks nginx web-service || lacks gunicorn web-service || scenario web_service --commands 2000
+  lacks nginx web-service || scenario web_service --commands 2000
 }
 
 alerts() {
-  lacks prometheus alerts || lacks promtool alerts || scenario_of_the_shop alerts
+  lacks prometheus alerts || lacks promtool alerts || scenario alerts
 }
 
-# Runs with the Python that has Playwright. The limit allows for a busy machine.
+# The limit allows for a busy machine.
 page() {
-  lacks chromium page || lacks playwright page || lacks_module msgspec page ||
-    "$(dirname "$(command -v playwright)")/python3" scripts/scenarios/page.py --late-ms 5000 --outrigger "$bin/outrigger"
+  lacks chromium page || scenario page --late-ms 5000
 }
 
 python_package() {
-  local tests=(python examples/{shop,invoices})
-  lacks pytest python-package || lacks_module msgspec python-package && return
-  lacks_module "sqlmodel, alembic" "models and SQLAlchemy" && tests=(python examples/shop --ignore=python/test_{models,sqlalchemy,values,judge_values}.py)
-  PATH=$(realpath "$bin"):$PATH PYTHONPATH=$PWD/python pytest -q -p no:cacheprovider "${tests[@]}"
+  local pythons
+  read -r -a pythons <<<"${PYTHONS:-}"
+  BIN=$bin scripts/checks/python.sh test "${pythons[@]}"
 }
 
 judges() {
   local -x PATH=$PATH JUDGE_INPUTS=${JUDGE_INPUTS:-5000} PYTHONPATH=$PWD/python
   PATH=$(realpath "$bin"):$PATH
   lacks node "judge of values in TypeScript" || node --test typescript/test/judge.test.js || return 1
-  lacks pytest judges || pytest -q -s -p no:cacheprovider python/test_judge_*.py
-}
-
-# Runs with the Python that has msgspec.
-scenario_of_the_shop() { # NAME ARGUMENTS…
-  lacks_module msgspec "$1" || "$python" "scripts/scenarios/$1.py" "${@:2}" --outrigger "$bin/outrigger"
-}
-
-invoices() { # FAULTS
-  lacks_module sqlmodel invoices || scenario_of_the_shop invoices "$1"
+  pytest -q -s -p no:cacheprovider python/test_judge_*.py
 }
 
 kubernetes() {
@@ -226,6 +223,13 @@ containers() {
 }
 
 # --- Stages that run beside others ----------------------------------------------------------------
+
+preparations() {
+  stage scripts scripts
+  stage python-tools python_tools
+  stage python-lints scripts/checks/python.sh lint
+  [[ -z $all ]] || stage earlier-release earlier_release
+}
 
 examples() {
   stage doc-tests linted test --doc --quiet
@@ -250,8 +254,8 @@ scenarios_of_operators() {
   stage archive scenario archive 2 --seconds 3 --only tables
   stage full-disk scenario full_disk
   stage web-service web_service
-  stage shop scenario_of_the_shop shop 20 --upgrades 1 --moments 3
-  stage invoices invoices 2
+  stage shop scenario shop 20 --upgrades 1 --moments 3
+  stage invoices scenario invoices 2
   stage tables-damage scenario tables_damage 3
   stage kubernetes kubernetes
 }
@@ -264,9 +268,10 @@ scenario_of_alerts() {
 
 every_test() {
   stage format format
-  stage scripts scripts
+  # Parts of the build can use only one core.
+  meanwhile preparations
   stage build build
-  [[ -z $all ]] || stage earlier-release earlier_release
+  wait_for preparations
   meanwhile examples
   stage tests tests
   wait_for examples
@@ -280,10 +285,10 @@ short_scenarios() {
   stage mishaps scenario mishaps 0
   stage effects scenario effects 600
   stage data scenario data 12
-  stage workflows scenario_of_the_shop workflows 300 15 --upgrades 1
-  stage long-workflow scenario_of_the_shop long_workflow --steps 60 --kills 1 --most-wait-s 10
-  stage proof scenario_of_the_shop proof 500
-  stage live scenario_of_the_shop live 0 --names 1000
+  stage workflows scenario workflows 300 15 --upgrades 1
+  stage long-workflow scenario long_workflow --steps 60 --kills 1 --most-wait-s 10
+  stage proof scenario proof 500
+  stage live scenario live 0 --names 1000
   stage containers containers
   wait_for scenarios_of_operators
   # These judge by the clock, and make little load.
@@ -314,20 +319,21 @@ long_form() { # STAGE
     upgrades) scenario upgrades 20 ;;
     effects) scenario effects 3000 --seconds 120 ;;
     archive) scenario archive 2 --seconds 3 ;;
-    shop) scenario_of_the_shop shop 120 && invoices 16 && scenario_of_the_shop shop 0 --upgrades 1 --moments 5 --from 9c647e73 ;;
-    tpcc) "$python" scripts/bench/tpcc.py --kill-leaders --warehouses 1 --scale 0.1 --seconds 120 --outrigger "$bin/outrigger" ;;
-    workflows) scenario_of_the_shop workflows 10000 600 && scenario_of_the_shop long_workflow && scenario_of_the_shop proof 100000 ;;
-    live) scenario_of_the_shop live 180 --changes 1000 ;;
+    shop) scenario shop 120 && scenario invoices 16 && scenario shop 0 --upgrades 1 --moments 5 --from 9c647e73 ;;
+    tpcc) python3 scripts/bench/tpcc.py --kill-leaders --warehouses 1 --scale 0.1 --seconds 120 --outrigger "$bin/outrigger" ;;
+    workflows) scenario workflows 10000 600 && scenario long_workflow && scenario proof 100000 ;;
+    live) scenario live 180 --changes 1000 ;;
     judges) judges ;;
     tables-damage) scenario tables_damage 10 ;;
     data) scenario data 200 ;;
     cinema) scenario cinema --seconds 5 --late-ms 1000 ;;
     static) static_file && BIN=$target/release scripts/scenarios/smoke.sh && bin=$target/release containers ;;
-    chart) static_file && bin=$target/release scenario_of_the_shop chart ;;
+    chart) static_file && bin=$target/release scenario chart ;;
   esac
 }
 
 if ((${#long[@]} > 0)); then
+  stage python-tools python_tools
   stage build build
   for name in "${long[@]}"; do stage "$name" long_form "$name"; done
 else
@@ -336,6 +342,6 @@ else
 fi
 
 printf '\n'
-cat "$work/times"
+sort -k4,4n "$work/times"
 [[ ! -s $SKIPPED_TESTS ]] || sort -u "$SKIPPED_TESTS" | sed 's/^/SKIPPED /'
 echo "scripts/test.sh: passed in $SECONDS s"
