@@ -216,12 +216,8 @@ impl NodeProvider for Cluster {
             name: format!("node{number}"),
             dir: directory.join(format!("node{number}")),
             port_base,
-            raft_port: None,
-            bind: None,
-            advertise: None,
             seeds: others.map(|base| format!("127.0.0.1:{base}")).collect(),
             key_file: Some(directory.join(KEY_FILE)),
-            join_token: None,
             load: self.load.clone().filter(|_| number == 1),
             bootstrap: match number {
                 1 if self.is_new => Bootstrap::Now,
@@ -231,7 +227,7 @@ impl NodeProvider for Cluster {
             programs: self.programs.clone(),
             variables,
             is_for_dev: true,
-            logs_to_stderr: false,
+            ..NodeSettings::default()
         })
     }
 

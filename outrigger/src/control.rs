@@ -82,7 +82,7 @@ pub(crate) enum Request {
 }
 
 /// State of a supervisor after a request.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Description {
     /// Process id.
     pub(crate) supervisor: u32,

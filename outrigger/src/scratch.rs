@@ -192,17 +192,10 @@ impl Scratch {
             load: Some(dir.join(RESTORED)),
             dir,
             port_base: 6000,
-            raft_port: None,
-            bind: None,
-            advertise: None,
-            seeds: Vec::new(),
-            key_file: None,
-            join_token: None,
             bootstrap: Bootstrap::Now,
             programs: Programs { raft_flags: RAFT_FLAGS.to_owned(), ..programs },
             variables: vec![(SCRATCH_VARIABLE, time_ms.to_string().into())],
-            is_for_dev: false,
-            logs_to_stderr: false,
+            ..NodeSettings::default()
         };
         let is_after_end = restored.is_end && matches!(moment, Some(Moment::Time(_)));
         let moment = in_words(&restored, moment);

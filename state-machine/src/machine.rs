@@ -440,3 +440,8 @@ pub(crate) fn cannot_store(error: io::Error) -> RestoreFailure {
 pub(crate) fn no_restore() -> RestoreFailure {
     RestoreFailure::BadSnapshot("no restore was started".to_owned())
 }
+
+/// Whether this is a command or an event. Other entries change nothing.
+pub(crate) fn is_work(entry: &Entry) -> bool {
+    entry.header.kind == EntryKind::Command || !entry.command.is_empty()
+}

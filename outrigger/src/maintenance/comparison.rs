@@ -118,7 +118,8 @@ async fn try_versions(
     let (mut states, mut waiting) = (None, None);
     if comparison.failure.is_none() && comparison.gaps.is_empty() {
         states = compare_states(&trials, &history).await;
-        waiting = Some(Box::pin(waiting::run(&trials, &history, terms.limit)).await);
+        waiting =
+            Some(Box::pin(waiting::run(history.last(), &trials, &history, terms.limit)).await);
     }
     let trials = Box::pin(comparison.run_earlier(change, node, trials, history)).await?;
     print(&comparison.to_string());
@@ -137,7 +138,8 @@ async fn try_versions(
         }
         match Box::pin(load_both(change, node, &now)).await {
             Ok((Ok(old), new)) => {
-                waiting = Some(Box::pin(waiting::run(&[old, new], &now, terms.limit)).await);
+                waiting =
+                    Some(Box::pin(waiting::run(now.last(), &[old, new], &now, terms.limit)).await);
             }
             Ok((Err(_), _)) => {}
             Err(fault) => return Err(objection.unwrap_or(fault)),
@@ -200,7 +202,7 @@ async fn try_each_alone(
     );
     print(&comparison.to_string());
     if comparison.failure.is_none() && now.entries.is_empty() {
-        print(&Box::pin(waiting::run_after(last, &trials, &now, terms.limit)).await);
+        print(&Box::pin(waiting::run(last, &trials, &now, terms.limit)).await);
     } else {
         print(waiting::NOT_TRIED);
     }
@@ -387,7 +389,7 @@ impl Comparison {
                         (next..).zip(batch).zip(old.into_iter().zip(new))
                     {
                         if entry.header.kind == EntryKind::Command {
-                            self.differences.add(index, &entry.command, old, new);
+                            self.differences.add(index, &entry.command, [old.clone(), old], new);
                         }
                     }
                 }
@@ -446,7 +448,7 @@ impl Comparison {
                         [Ok(vec![old]), Err(anyhow!(text))]
                     }
                     Some(_) | None => {
-                        self.differences.add_with_noise(*recorded_at, command, [old, again], new);
+                        self.differences.add(*recorded_at, command, [old, again], new);
                         continue;
                     }
                 },

@@ -57,18 +57,8 @@ enum Field {
 }
 
 impl Differences {
-    pub(super) fn add(
-        &mut self,
-        index: u64,
-        command: &[u8],
-        old: CommandResult,
-        new: CommandResult,
-    ) {
-        self.add_with_noise(index, command, [old.clone(), old], new);
-    }
-
     /// Takes two answers of the old version. Where they differ, the new version may answer anything.
-    pub(super) fn add_with_noise(
+    pub(super) fn add(
         &mut self,
         index: u64,
         command: &[u8],
@@ -331,15 +321,15 @@ mod tests {
     fn new_field_hides_no_other_difference() {
         let done = |text: &'static str| CommandResult::Done(text.into());
         let (mut differences, old) = (Differences::default(), || done(r#"{"a":[{"sum":9}]}"#));
-        differences.add(1, b"buy 1", old(), old());
+        differences.add(1, b"buy 1", [old(), old()], old());
         for index in 2..9 {
-            differences.add(index, b"buy 2", old(), done(r#"{"a":[{"sum":9,"vat":1}]}"#));
+            differences.add(index, b"buy 2", [old(), old()], done(r#"{"a":[{"sum":9,"vat":1}]}"#));
         }
         for index in [10, 9] {
-            differences.add(index, b"buy 3", old(), done(r#"{"a":[{"sum":8,"vat":1}]}"#));
+            differences.add(index, b"buy 3", [old(), old()], done(r#"{"a":[{"sum":8,"vat":1}]}"#));
         }
-        differences.add(11, b"buy 4", old(), CommandResult::Refused("no".into()));
-        differences.add(12, b"buy 5", old(), done("{}"));
+        differences.add(11, b"buy 4", [old(), old()], CommandResult::Refused("no".into()));
+        differences.add(12, b"buy 5", [old(), old()], done("{}"));
         let expected = r#"Compared 12 commands: 11 answers differ, 8 of them only by new or lost fields.
   entry 11: buy 4
     old: {"a":[{"sum":9}]}
@@ -366,7 +356,7 @@ mod tests {
             ([order("a", 9), refused("not at 1")], refused("not at 2"), 0),
         ] {
             let mut differences = Differences::default();
-            differences.add_with_noise(1, b"buy", old, new);
+            differences.add(1, b"buy", old, new);
             assert_eq!(differences.different, different, "{differences}");
         }
     }

@@ -81,15 +81,10 @@ impl History {
         let (mut commands, mut part) = (Vec::new(), Some(self));
         while let Some(history) = part.take() {
             let first = history.start().index.next().0;
-            let numbered = history
-                .entries
-                .iter()
-                .enumerate()
-                .rev()
-                .map(|(at, entry)| (first + at as u64, entry));
+            let numbered = history.entries.iter().rev().zip((first..=history.last().index.0).rev());
             let recorded = numbered
-                .filter(|(_, entry)| entry.header.kind == EntryKind::Command)
-                .map(|(index, entry)| Recorded {
+                .filter(|(entry, _)| entry.header.kind == EntryKind::Command)
+                .map(|(entry, index)| Recorded {
                     index,
                     command: entry.command.clone(),
                     caller: history.callers.of(index).map(str::to_owned),

@@ -106,13 +106,8 @@ fn describe_old_ways(Proof { old_ways, .. }: &Proof) -> String {
 /// Whether the cluster no longer has to prove this version. If that proof fails, the cluster goes back.
 pub(super) async fn has_passed_switch(client: &Client, version: Version) -> bool {
     let sql = "SELECT 1 FROM outrigger_facts WHERE version <> ? AND EXISTS (SELECT 1 FROM outrigger_workflows WHERE state = 'running')";
-    match client
-        .query(
-            format!("{SQL_QUERY} {}", json!({ "sql": sql, "values": [version.to_string()] }))
-                .into(),
-        )
-        .await
-    {
+    let args = json!({ "sql": sql, "values": [version.to_string()] });
+    match client.query(format!("{SQL_QUERY} {args}").into()).await {
         Ok(answer) => serde_json::from_slice::<serde_json::Value>(&answer.result)
             .is_ok_and(|it| it["rows"] == json!([])),
         // Below level 12, there is no such table.

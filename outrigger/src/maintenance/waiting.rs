@@ -78,14 +78,9 @@ struct Preview<'a> {
     text: String,
 }
 
-/// Returns what was tried and found. The trials have applied all of `history`. `limit` is the
-/// time that its commands had.
-pub(super) async fn run(trials: &[Trial; 2], history: &History, limit: Duration) -> String {
-    run_after(history.last(), trials, history, limit).await
-}
-
-/// The same for trials that have applied further entries, up to `last`.
-pub(super) async fn run_after(
+/// Returns what was tried and found. The trials have applied all of `history`, and perhaps further entries,
+/// up to `last`. `limit` is the time that its commands had.
+pub(super) async fn run(
     last: LogId,
     [old, new]: &[Trial; 2],
     history: &History,

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use rustix::process::{Signal, getpid, kill_process};
@@ -30,10 +29,8 @@ impl Waiting {
         let description = Description {
             supervisor: std::process::id(),
             directory: self.directory.clone(),
-            is_whole_cluster: false,
-            stop_grace: Duration::ZERO,
-            nodes: Vec::new(),
             waits_for: Some(what.to_owned()),
+            ..Description::default()
         };
         if let Some((newest, _)) = &self.answering {
             newest.send_replace(description);

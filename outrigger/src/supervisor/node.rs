@@ -160,10 +160,11 @@ pub(crate) fn check_load(source: Option<&Path>) -> Result<()> {
 }
 
 /// When a node may create a cluster. Unless it is `Never`, the node is also an introducer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Bootstrap {
     /// The node waits until it can join a cluster
+    #[default]
     Never,
     /// If it finds no existing cluster
     #[value(alias = "window")]
@@ -176,7 +177,7 @@ pub(crate) enum Bootstrap {
 }
 
 /// Settings of a node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct NodeSettings {
     pub(crate) name: String,
     pub(crate) dir: PathBuf,

@@ -29,19 +29,18 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The key file cannot be used.
 pub async fn cluster_keys(config: &Config) -> Result<ClusterKeys, KeyFileError> {
     let file = &config.key_file;
-    let keys = match &config.join_token {
+    match &config.join_token {
         Some(token) if needs_token(config, token) => {
             let (keys, seeds) = request_keys(token).await;
             // Write this file first: when the member daemon finds the key file, it reads the peers.
             write_peers(&config.data_dir.join("member"), &seeds)
                 .map_err(|source| KeyFileError { path: file.path().to_owned(), source })?;
             file.write(&keys)?;
-            keys
+            Ok(keys)
         }
-        _ if config.bootstrap.is_some() || config.peers().is_some() => file.create()?,
-        _ => file.wait().await,
-    };
-    Ok(keys)
+        _ if config.bootstrap.is_some() || config.peers().is_some() => file.create(),
+        _ => Ok(file.wait().await),
+    }
 }
 
 /// Whether this node must ask for the keys. A node without a cluster may have a key of its own, from

@@ -40,6 +40,7 @@ pub fn log_events(
     failed: mpsc::Sender<FatalError>,
     metrics: Arc<Metrics>,
 ) -> Box<dyn FnMut(WalEvent) + Send> {
+    let tell = move |event| drop(inbox.blocking_send(event));
     Box::new(move |event| match event {
         WalEvent::Synced { batch, hard_state, last, cost } => {
             metrics.note_sync(batch, cost);
@@ -48,7 +49,7 @@ pub fn log_events(
         WalEvent::Fetched { token, entries: Ok(entries) } => {
             // The first stage never waits for this thread, so this call ends. If the queue is
             // closed, the process is stopping.
-            drop(inbox.blocking_send(EntriesEvent::Fetched { purpose: purpose(token), entries }));
+            tell(EntriesEvent::Fetched { purpose: purpose(token), entries });
         }
         WalEvent::Fetched { token, entries: Err(error) } => match (purpose(token), error) {
             // The entries were compacted or truncated, or cannot be read now.
@@ -62,21 +63,16 @@ pub fn log_events(
                 tracing::warn!(%error, reader, "cannot read entries");
                 // The core asks again if it still needs them. A client waits for an answer.
                 if purpose == FetchFor::Client {
-                    let entries = Vec::new();
-                    drop(inbox.blocking_send(EntriesEvent::Fetched { purpose, entries }));
+                    tell(EntriesEvent::Fetched { purpose, entries: Vec::new() });
                 }
             }
             // A snapshot has replaced these entries.
-            (FetchFor::Feed, ReadError::Compacted { .. }) => {
-                drop(inbox.blocking_send(EntriesEvent::FeedGone));
-            }
+            (FetchFor::Feed, ReadError::Compacted { .. }) => tell(EntriesEvent::FeedGone),
             (FetchFor::Core | FetchFor::Feed | FetchFor::Client, error) => {
                 drop(failed.blocking_send(error.into()));
             }
         },
-        WalEvent::CompactionIndex(index) => {
-            drop(inbox.blocking_send(EntriesEvent::CompactionIndex(index)));
-        }
+        WalEvent::CompactionIndex(index) => tell(EntriesEvent::CompactionIndex(index)),
         WalEvent::Weighed(bytes) => metrics.log_grown_bytes.store(bytes, Ordering::Relaxed),
         WalEvent::Failed(error) => drop(failed.blocking_send(error.into())),
     })

@@ -17,8 +17,8 @@ const RUN_TICKS: usize = 3;
 /// Commands that the first stage has not got yet.
 #[derive(Debug, Default)]
 pub(super) struct NextBatch {
-    commands: Vec<EntriesEvent>,
-    signed: Vec<ExtraEvent>,
+    pub(super) commands: Vec<EntriesEvent>,
+    pub(super) signed: Vec<ExtraEvent>,
     bytes: usize,
     /// For how many ticks the oldest command has waited.
     ticks: usize,
@@ -68,10 +68,6 @@ impl NextBatch {
             }
         };
         goes_on && !events.iter().any(|it| matches!(it, EntriesEvent::Drain))
-    }
-
-    pub(super) fn into_events(self) -> (Vec<EntriesEvent>, Vec<ExtraEvent>) {
-        (self.commands, self.signed)
     }
 }
 

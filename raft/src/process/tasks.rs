@@ -182,7 +182,7 @@ impl PipelineTask {
         }
         self.inbox.close();
         extras.queue.close();
-        let (gathered, signed) = next_batch.into_events();
+        let NextBatch { commands: gathered, signed, .. } = next_batch;
         signed.into_iter().chain(extras.waiting()).for_each(|event| self.stage.handle_extra(event));
         let queued = std::iter::from_fn(|| self.inbox.try_recv().ok());
         self.stage.refuse_remaining(gathered.into_iter().chain(queued));
@@ -197,7 +197,10 @@ impl PipelineTask {
         extras.agenda(leads).into_iter().for_each(|event| self.stage.handle_extra(event));
         self.publish_results(extras, reports);
         self.peers.close_removed();
-        self.announce_committed();
+        // Wakes the requests that wait for a new entry. Once a tick is enough: under load, they then
+        // get many entries at a time.
+        let committed = self.stage.raft().ready_index();
+        self.committed.send_if_modified(|known| std::mem::replace(known, committed) != committed);
     }
 
     /// The stage does not know forwarded requests, but they need the connections of this task.
@@ -225,13 +228,6 @@ impl PipelineTask {
         if synced || self.synced.has_changed().unwrap_or(false) {
             events.push((*self.synced.borrow_and_update()).into());
         }
-    }
-
-    /// Wakes the requests that wait for a new entry. Once a tick is enough: under load, they then
-    /// get many entries at a time.
-    fn announce_committed(&self) {
-        let committed = self.stage.raft().ready_index();
-        self.committed.send_if_modified(|known| std::mem::replace(known, committed) != committed);
     }
 
     fn note_gossip(&mut self, events: &[EntriesEvent]) {

@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use protocol::machine::agenda::{self, Agenda, Event};
-use protocol::machine::entries::{Entry, EntryKind};
+use protocol::machine::entries::Entry;
 use protocol::machine::failure::one_line;
 use protocol::machine::timers::{Selection, Work};
 use protocol::machine::{CommandResult, LogId};
@@ -18,6 +18,7 @@ use serde_json::value::RawValue;
 
 use super::frame::{self, ApplyFrame};
 pub(super) use crate::tables::MAX_LINE_BYTES;
+use crate::{machine::is_work, tables::even_null};
 
 /// The protocol versions of this build: lowest and highest.
 pub(super) const PROTOCOL: [u64; 2] = [1, 1];
@@ -265,11 +266,6 @@ impl ApplyRequest {
     }
 }
 
-/// Whether an entry has a command or an event.
-pub(crate) fn is_work(entry: &Entry) -> bool {
-    entry.header.kind == EntryKind::Command || !entry.command.is_empty()
-}
-
 /// An `apply` request as a line. Contains only entries with a command or an event.
 pub(crate) struct ApplyLine {
     line: Vec<u8>,
@@ -382,13 +378,6 @@ pub struct Answer {
     /// Body of a frame. `results`, `result` and `state` are in it.
     #[serde(skip)]
     pub(super) body: Option<Bytes>,
-}
-
-/// Reads `null` as a value, because it is a valid state and a valid result.
-fn even_null<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
-    json: D,
-) -> Result<Option<T>, D::Error> {
-    T::deserialize(json).map(Some)
 }
 
 /// A string, or the text of any other JSON value.

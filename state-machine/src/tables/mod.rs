@@ -48,5 +48,5 @@ pub use self::tools::export::{ExportError, export};
 pub(crate) use self::tools::{simulation, sources};
 pub(crate) use self::work::{
     Broken, EffectTerms, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run,
-    Said, numbers::Ending, request,
+    Said, even_null, numbers::Ending, request,
 };

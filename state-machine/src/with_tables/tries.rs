@@ -167,9 +167,8 @@ impl Tries {
             count.unusable = (version, Arc::default());
         }
         terms.is_last_try &= !count.has_happened;
-        let ((end, ended), EffectTerms { level, without_edition, .. }) =
-            (mpsc::sync_channel(1), &terms);
-        let (level, without_edition) = (*level, *without_edition);
+        let (end, ended) = mpsc::sync_channel(1);
+        let (level, without_edition) = (terms.level, terms.without_edition);
         let ending = Ending {
             tries: Arc::clone(&tries),
             unusable: Arc::clone(&count.unusable.1),

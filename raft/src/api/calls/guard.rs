@@ -24,22 +24,20 @@ const LAST_ANSWER: Duration = Duration::from_millis(200);
 
 impl From<Barred> for SubmitError {
     fn from(barred: Barred) -> Self {
-        let reason = barred.to_string();
         if barred == Barred::Unconfirmed {
             Self::NotLeader { hint: None }
         } else {
-            Self::Refused { reason }
+            Self::Refused { reason: barred.to_string() }
         }
     }
 }
 
 impl From<Barred> for QueryError {
     fn from(barred: Barred) -> Self {
-        let reason = barred.to_string();
         if barred == Barred::Unconfirmed {
             Self::NotLeader { hint: None }
         } else {
-            Self::Refused { reason }
+            Self::Refused { reason: barred.to_string() }
         }
     }
 }

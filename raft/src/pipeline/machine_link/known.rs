@@ -57,12 +57,9 @@ impl KnownMachine {
             wants_snapshot: info.wants_snapshot,
             validate_from_bytes: Some(info.validate_from_bytes),
             can: Capabilities::of(&info.name, &info.version),
-            surroundings: Arc::default(),
             is_durable: info.durable_index > 0,
-            lacks_program: None,
-            is_agenda_wanted: Arc::default(),
-            agenda: None,
             connection: Some((client.clone(), boot)),
+            ..KnownMachine::default()
         }
     }
 

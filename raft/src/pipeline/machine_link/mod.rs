@@ -107,7 +107,6 @@ pub(crate) async fn serve(
 ) {
     let backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
     let mut switch_backoff = Backoff::new(Duration::from_millis(5), Duration::from_secs(1));
-    let was_refused = false;
     let mut link = Link {
         endpoint,
         identity,
@@ -116,7 +115,7 @@ pub(crate) async fn serve(
         events,
         calls,
         backoff,
-        was_refused,
+        was_refused: false,
         has_worked: false,
         failure: None,
         fails_since: None,

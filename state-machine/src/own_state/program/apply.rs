@@ -5,9 +5,9 @@ use std::ops::RangeInclusive;
 use protocol::machine::calls::Trace;
 
 use super::Program;
-use crate::machine::{CommandResult, Entry, EntryKind, LogId, MAX_TRACES, MachineError};
+use crate::machine::{CommandResult, Entry, EntryKind, LogId, MAX_TRACES, MachineError, is_work};
 use crate::own_state::held::note_failed_work;
-use crate::program::message::{ApplyRequest, is_work};
+use crate::program::message::ApplyRequest;
 use crate::program::running::{check_results, without_error};
 use crate::program::{Launcher, ProgramError};
 

@@ -62,11 +62,9 @@ impl<T> Queues<T> {
     pub(super) fn take_if(&mut self, is_dropped: impl Fn(&T) -> bool) -> Vec<T> {
         let mut taken = Vec::new();
         for Queue { jobs, .. } in self.0.values_mut() {
-            let (dropped, kept) = std::mem::take(jobs)
-                .into_iter()
-                .partition::<VecDeque<_>, _>(|it| is_dropped(&it.0));
-            taken.extend(dropped.into_iter().map(|it| it.0));
-            *jobs = kept;
+            for (job, interval) in std::mem::take(jobs) {
+                if is_dropped(&job) { taken.push(job) } else { jobs.push_back((job, interval)) }
+            }
         }
         taken
     }

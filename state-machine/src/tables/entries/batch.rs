@@ -11,9 +11,9 @@ use protocol::machine::calls::Trace;
 use protocol::machine::timers::Work;
 
 use super::Tables;
-use super::entry::{Manner, Plans, Step, kept, needs_run};
-use crate::machine::{CommandResult, Entry, LogId, MAX_TRACES, MachineError, Position};
-use crate::tables::sql::{Journal, Sql, failure};
+use super::entry::{Manner, Plans, Step, kept};
+use crate::machine::{CommandResult, Entry, LogId, MAX_TRACES, MachineError, Position, is_work};
+use crate::tables::sql::{Sql, failure};
 use crate::tables::work::{self, Broken, End, Kind, Ran, Rules, Run, seed, too_slow};
 use crate::tables::{schema::migrations, storage::file::store_position};
 
@@ -56,7 +56,7 @@ struct Ended(BTreeMap<(u64, u64), End>);
 
 /// Whether this entry can run code or migrations. A command that is skipped keeps its time for the migrations.
 pub(crate) fn has_time(entry: &Entry) -> bool {
-    entry.header.time_ms > 0 || needs_run(entry)
+    entry.header.time_ms > 0 || is_work(entry)
 }
 
 fn unmigrated(entry: u64, error: MachineError) -> Fault {
@@ -122,7 +122,7 @@ impl Tables {
         let (mut results, mut new_traces) = (Vec::with_capacity(entries.len()), Vec::new());
         for entry in entries {
             last = LogId { term: entry.header.term, index: last.index + 1 };
-            if !needs_run(entry) {
+            if !is_work(entry) {
                 results.push(CommandResult::Skipped);
                 continue;
             }
@@ -164,11 +164,6 @@ impl Manner for Ended {
         let stuck = tables.stuck.get(&(run.index, place)).filter(|_| run.kind != Kind::Command);
         let stuck = stuck.cloned().flatten().map(End::Failed);
         stuck.or_else(|| self.0.get(&(run.index, place)).cloned())
-    }
-
-    /// Only the tests of a program have a journal here.
-    fn begin_run(&mut self, sql: &Sql) {
-        sql.journal.borrow_mut().iter_mut().for_each(Journal::begin_run);
     }
 
     fn judge(

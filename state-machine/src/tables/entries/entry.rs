@@ -42,8 +42,6 @@ pub(super) trait Manner {
     /// Returns how a run ends for which the program must not be called.
     fn known_end(&mut self, tables: &Tables, run: &Run<'_>, place: u64) -> Option<End>;
 
-    fn begin_run(&mut self, sql: &Sql);
-
     /// Decides whether a run has a result.
     fn judge(
         &mut self,
@@ -89,11 +87,6 @@ impl Plans {
     pub(super) fn of(agenda: &Agenda) -> Self {
         Self { wake_at_ms: agenda.wake_at_ms, have_changed: false }
     }
-}
-
-/// Whether this is a command or an event. Other entries change nothing.
-pub(super) fn needs_run(entry: &Entry) -> bool {
-    entry.header.kind == EntryKind::Command || !entry.command.is_empty()
 }
 
 /// The entry that is being applied.
@@ -268,7 +261,7 @@ impl<'a, M: Manner> Step<'a, M> {
         }
         let sql = &self.tables.sql;
         sql.order("SAVEPOINT run")?;
-        self.manner.begin_run(sql);
+        sql.journal.borrow_mut().iter_mut().for_each(Journal::begin_run);
         sql.guard().enter((self.index, self.time_ms), caller, Some(Secret::default()));
         let refusal = match edits::execute(sql, edit, false) {
             Ok(result) => {
@@ -396,7 +389,7 @@ impl<'a, M: Manner> Step<'a, M> {
         }
         let Tables { sql, cluster, limit, storage, .. } = &*self.tables;
         sql.order("SAVEPOINT run")?;
-        self.manner.begin_run(sql);
+        sql.journal.borrow_mut().iter_mut().for_each(Journal::begin_run);
         let mut answers = Answers::new(sql, run, *cluster, *limit);
         answers.number = self.number;
         let ran = match answers.run(self.rules, place)? {

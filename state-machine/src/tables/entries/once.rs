@@ -14,10 +14,10 @@ use protocol::machine::failure::one_line;
 use protocol::machine::timers::Work;
 
 use super::Tables;
-use super::entry::{Manner, Plans, Step, needs_run};
+use super::entry::{Manner, Plans, Step};
 use super::proof::Unproven;
 use super::repeat::{self, Uncommitted, Unrepeated};
-use crate::machine::{CommandResult, Entry, MachineError, Position};
+use crate::machine::{CommandResult, Entry, MachineError, Position, is_work};
 use crate::tables::sql::{Journal, Secret, Sql, disk, drawn_key, failure};
 use crate::tables::work::{self, Broken, End, Ran, Rules, Run, too_slow};
 use crate::tables::{reads::wal, schema::migrations};
@@ -127,7 +127,7 @@ impl Once<'_> {
         disk::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
         let (mut plans, mut bytes) = (Plans::of(&tables.agenda), 0);
         for (index, entry) in (tables.applied.index + 1..).zip(entries) {
-            if needs_run(entry) {
+            if is_work(entry) {
                 let run = self.run_entry(tables, &mut plans, index, entry)?;
                 bytes += run.encoded_len();
                 ran.runs.push(run);
@@ -211,16 +211,13 @@ impl Once<'_> {
 
 fn migrate(tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
     tables.sql.guard().enter((index, time_ms), None, Some(Secret::default()));
-    match migrations::run_pending(&tables.sql, &tables.declaration, tables.scrutiny) {
-        Ok(all) => {
-            with_journal(&tables.sql, |Journal { writes, .. }| {
-                writes.migrations = all.into_iter().cloned().collect();
-                writes.key_of_migrations = drawn_key(&tables.sql.guard());
-            });
-            Ok(())
-        }
-        Err(error) => Err(unmigrated(index, error)),
-    }
+    let all = migrations::run_pending(&tables.sql, &tables.declaration, tables.scrutiny)
+        .map_err(|error| unmigrated(index, error))?;
+    with_journal(&tables.sql, |Journal { writes, .. }| {
+        writes.migrations = all.into_iter().cloned().collect();
+        writes.key_of_migrations = drawn_key(&tables.sql.guard());
+    });
+    Ok(())
 }
 
 fn unmigrated(index: u64, error: MachineError) -> Stop {
@@ -240,10 +237,6 @@ impl Manner for Once<'_> {
             self.terms.given_up.iter().find(is_of_run).map(|it| End::Failed(it.reason.clone()));
         self.last_run = end.is_none().then(|| (run.index, run.work.map(str::to_owned)));
         end
-    }
-
-    fn begin_run(&mut self, sql: &Sql) {
-        with_journal(sql, Journal::begin_run);
     }
 
     fn judge(&mut self, tables: &mut Tables, run: &Run<'_>, _: u64, ran: Ran) -> Result<End, Stop> {

@@ -109,14 +109,10 @@ impl Tables {
             tracing::error!("{error}, so they are left out");
             repetition.to_mut().writes.retain(|it| it.index != entry);
         };
-        let patience = LIMITS_OF_ENTRY * self.limit;
         // The last step of an import can take as long as a migration.
         let imports = self.edited_ms.is_some_and(|at| self.time_ms.abs_diff(at) < import::IDLE_MS);
-        let patience = if self.is_behind || self.proofs.is_due || imports {
-            patience + migrations::LIMIT
-        } else {
-            patience
-        };
+        let is_slow = self.is_behind || self.proofs.is_due || imports;
+        let patience = LIMITS_OF_ENTRY * self.limit + u32::from(is_slow) * migrations::LIMIT;
         let agenda = self.agenda();
         Ok(Repeated {
             differs_at,

@@ -83,12 +83,8 @@ impl Reader {
                 let mut own = crate::tables::schema::migrations::warnings(declaration);
                 own.extend(schedules::flaws(&declaration.schedules).map(|(_, why)| why.clone()));
                 own.extend(crate::tables::sql::advice::told());
-                let lines = declaration
-                    .warnings
-                    .iter()
-                    .chain(&declaration.flaws)
-                    .chain(&own)
-                    .map(|it| one_line(it) + "\n");
+                let all = [&declaration.warnings, &declaration.flaws, &own];
+                let lines = all.into_iter().flatten().map(|it| one_line(it) + "\n");
                 return Ok(CommandResult::Done(lines.collect::<String>().into()));
             }
             Ok(query)

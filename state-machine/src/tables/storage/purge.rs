@@ -31,12 +31,11 @@ impl Storage {
             )));
         }
         let copies = if searches::all(writer).map_err(failure(DOING))?.is_empty() { 1 } else { 2 };
-        let needed = copies * used_bytes(writer).map_err(failure(DOING))?.cast_unsigned();
-        if free_bytes(&self.database.path).is_some_and(|free| free < needed + needed / 4) {
-            let reason = format!(
-                "the new file of the tables needs {} MiB of free disk",
-                (needed + needed / 4).div_ceil(1 << 20)
-            );
+        let bytes = copies * used_bytes(writer).map_err(failure(DOING))?.cast_unsigned();
+        let needed = bytes + bytes / 4;
+        if free_bytes(&self.database.path).is_some_and(|free| free < needed) {
+            let mib = needed.div_ceil(1 << 20);
+            let reason = format!("the new file of the tables needs {mib} MiB of free disk");
             return Ok(Err(io::Error::new(ErrorKind::StorageFull, reason)));
         }
         match Vacuum::begin(&self.database, File::sync_data).and_then(Vacuum::finish) {

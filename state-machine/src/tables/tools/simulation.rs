@@ -126,15 +126,15 @@ impl Simulation<'_> {
             }
             Order::Execute(text, values) => {
                 let values: Vec<_> = values.iter().map(|it| &**it).collect();
-                let members =
-                    match test_connection::run(&self.tables.sql, &text, &values, self.time_ms) {
-                        Ok(members) => members,
-                        Err(Failure::Rejected { kind, detail, .. }) => error_reply(kind, &detail),
-                        Err(Failure::TimeIsOver) => {
-                            return Err(failed("the statement was interrupted"));
-                        }
-                        Err(Failure::Machine(error)) => return Err(failed(error)),
-                    };
+                let ran = test_connection::run(&self.tables.sql, &text, &values, self.time_ms);
+                let members = match ran {
+                    Ok(members) => members,
+                    Err(Failure::Rejected { kind, detail, .. }) => error_reply(kind, &detail),
+                    Err(Failure::TimeIsOver) => {
+                        return Err(failed("the statement was interrupted"));
+                    }
+                    Err(Failure::Machine(error)) => return Err(failed(error)),
+                };
                 Ok(CommandResult::Done([b"{", &members[..], b"}"].concat().into()))
             }
             Order::Load(file) => {

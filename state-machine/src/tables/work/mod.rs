@@ -31,7 +31,8 @@ use serde_json::value::RawValue;
 
 pub(super) use self::run::{Answers, Kind, Ran, error_reply, is_mistake, seed, too_slow};
 pub(crate) use self::run::{
-    Broken, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run, Said, request,
+    Broken, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run, Said,
+    even_null, request,
 };
 use crate::machine::{Effect, Event, MachineError, Position};
 use crate::tables::sql::{Sql, Statement, failure};
@@ -151,10 +152,7 @@ fn step_at(row: &Row<'_>, column: usize) -> Result<Option<(String, Option<u32>)>
 }
 
 impl Task {
-    /// Returns the wake-up of a workflow.
-    pub(super) fn of_workflow(at: Position, name: &str, id: &str) -> Self {
-        let args = RawValue::from_string("{}".to_owned()).expect("it is JSON");
-        let (name, workflow) = (name.to_owned(), Some((id.to_owned(), None)));
+    fn new(at: Position, name: String, args: Box<RawValue>) -> Self {
         Self {
             at,
             name,
@@ -164,8 +162,14 @@ impl Task {
             rule: None,
             at_ms: None,
             cause: None,
-            workflow,
+            workflow: None,
         }
+    }
+
+    /// Returns the wake-up of a workflow.
+    pub(super) fn of_workflow(at: Position, name: &str, id: &str) -> Self {
+        let args = RawValue::from_string("{}".to_owned()).expect("it is JSON");
+        Self { workflow: Some((id.to_owned(), None)), ..Self::new(at, name.to_owned(), args) }
     }
 
     /// Reads a whole row of `outrigger_work`.
@@ -559,17 +563,7 @@ pub(super) fn end_effect(sql: &Sql, at: Position, event: &Event) -> Result<Follo
     let outcome = serde_json::value::to_raw_value(&outcome).expect("strings can be encoded");
     let read = |row: &Row<'_>| {
         let (args, after, cause) = (json_at(row, 3)?, Some((row.get(2)?, outcome)), newer(row, 8)?);
-        let task = |name| Task {
-            at,
-            name,
-            args,
-            after,
-            attempts: 0,
-            rule: None,
-            at_ms: None,
-            cause,
-            workflow: None,
-        };
+        let task = |name| Task { after, cause, ..Task::new(at, name, args) };
         Ok(Followers {
             outcome: row.get::<_, Option<String>>(7)?.map(task),
             step: step_at(row, 9)?,

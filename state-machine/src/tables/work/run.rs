@@ -115,6 +115,15 @@ impl<'a> Run<'a> {
             remarks: OnceCell::new(),
         }
     }
+
+    pub(crate) fn traceback(&self) -> Option<&str> {
+        self.remarks.get()?.traceback.as_deref()
+    }
+
+    /// Whether the program's library knows that it may blame its machine for an error.
+    pub(crate) fn may_name_trouble(&self) -> bool {
+        self.level >= Some(RESULTS_LEVEL)
+    }
 }
 
 /// What a program says about a run besides its [`End`]. No client's answer depends on it.
@@ -125,17 +134,6 @@ pub(crate) struct Remarks {
     pub(crate) is_timeless: bool,
     /// The attributes of a step's refusal, for its workflow.
     pub(crate) refusal_data: Option<Box<RawValue>>,
-}
-
-impl Run<'_> {
-    pub(crate) fn traceback(&self) -> Option<&str> {
-        self.remarks.get()?.traceback.as_deref()
-    }
-
-    /// Whether the program's library knows that it may blame its machine for an error.
-    pub(crate) fn may_name_trouble(&self) -> bool {
-        self.level >= Some(RESULTS_LEVEL)
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -177,7 +175,8 @@ pub(crate) struct Said {
     pub(crate) error: Option<String>,
 }
 
-pub(super) fn even_null<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+/// Reads `null` as a value, because it is a valid state and a valid result.
+pub(crate) fn even_null<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     json: D,
 ) -> Result<Option<T>, D::Error> {
     T::deserialize(json).map(Some)
@@ -410,13 +409,11 @@ impl<'a> Answers<'a> {
     fn reply(&mut self, ask: &RawValue) -> Vec<u8> {
         let error = error_reply;
         let refused = |kind, detail| Some(Ok(Ran::Ended(End::Refused(Refusal::new(kind, detail)))));
+        let failed = |why| Some(Ok(Ran::Ended(End::Failed(why))));
         if self.ended.is_none() {
             match serde_json::from_str(ask.get()).map(|ask| self.answer(&ask)) {
                 // A later release may know it. So no program may catch this, and go on.
-                Err(why) => {
-                    self.ended =
-                        Some(Ok(Ran::Ended(End::Failed(format!("invalid request: {why}")))));
-                }
+                Err(why) => self.ended = failed(format!("invalid request: {why}")),
                 Ok(Err(Failure::TimeIsOver)) => self.ended = Some(Ok(Ran::Slow)),
                 Ok(Err(Failure::Machine(why))) => self.ended = Some(Err(why)),
                 Ok(_) if self.sql.guard().has_last_rowid => {
@@ -429,7 +426,7 @@ impl<'a> Answers<'a> {
                         "its writing statements and their values have more than {} MiB. Split the work",
                         MAX_RUN_BYTES >> 20
                     );
-                    self.ended = Some(Ok(Ran::Ended(End::Failed(why))));
+                    self.ended = failed(why);
                 }
                 Ok(Ok(answer)) => return answer,
                 // OR ROLLBACK, and RAISE(ROLLBACK) in a trigger, leave nothing that the program could go on with.
