@@ -193,6 +193,7 @@ page() {
 python_package() {
   local pythons
   read -r -a pythons <<<"${PYTHONS:-}"
+  [[ -z $all ]] || ((${#pythons[@]} > 1)) || echo "python-package on a second Python: PYTHONS names none" >>"$SKIPPED_TESTS"
   BIN=$bin scripts/checks/python.sh test "${pythons[@]}"
 }
 

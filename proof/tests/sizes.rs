@@ -142,12 +142,20 @@ fn borrowed_types(text: &str) -> Vec<&str> {
             .iter()
             .any(|it| without_visibility(line).starts_with(it))
         {
-            let head = text[at..].split(" {\n").next().unwrap_or("");
-            let parameters = head.split(") ->").next().unwrap_or("");
+            let (head, mut depth) = (&text[at + line.find("fn ").unwrap_or(0)..], 0);
+            let is_end = |letter| {
+                depth += i32::from(letter == '(') - i32::from(letter == ')');
+                letter == ')' && depth == 0
+            };
+            let parameters = head.split(is_end).next().unwrap_or("");
             let marks = parameters.match_indices('&').chain(parameters.match_indices("Arc<"));
             let name = |(at, mark): (usize, &str)| {
                 let mut words = parameters[at + mark.len()..].split(' ');
-                words.find(|it| !it.starts_with('\'') && *it != "mut").map(first_word)
+                words
+                    .find(|it| !it.starts_with('\'') && *it != "mut")?
+                    .rsplit("::")
+                    .next()
+                    .map(first_word)
             };
             types.extend(marks.filter_map(name).collect::<BTreeSet<_>>());
         }
@@ -318,7 +326,7 @@ fn methods_are_counted_across_files_for_the_nearest_type_of_that_name() {
 #[test]
 fn free_function_counts_for_each_type_of_its_crate_that_it_borrows() {
     let functions = "pub(crate) async fn f(\n    a: &'a mut S,\n    b: &S,\n) -> &U {\n    let _: &U;\n}\n\
-                     fn g(s: Arc<S>, u: U, v: Option<&V>) {\n}\n";
+                     fn g(s: Arc<S>, u: impl Fn(U) -> U, v: Option<&a::V>) {\n}\n";
     let sources = Sources::from(
         [
             ("c/src/a.rs", "struct S;\nstruct U;\nstruct V;\n"),

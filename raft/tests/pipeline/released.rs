@@ -1,15 +1,21 @@
 //! The stages with the link that released programs have.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use protocol::level::SOUND_TABLES;
 use protocol::machine::CommandResult;
-use protocol::wire::Endpoint;
+use protocol::wire::{Endpoint, Listener};
 use raft::consensus::{LogId, NodeId, SnapshotMeta};
-use raft::pipeline::digest_commits::{CommitsEvent, MachineEvent, MachineTask};
+use raft::pipeline::digest_commits::{CommitsEvent, MachineCall, MachineEvent, MachineTask};
 use raft::pipeline::machine_link::{
     self, RaftIdentity, SnapshotPieces, SnapshotSource, SourceError,
 };
+use state_machine::attachment::MemoryAttachment;
+use state_machine::host::Host;
+use state_machine::register::Register;
+use state_machine::server;
+use state_machine::worker::{self, SyncPolicy};
 use tokio::sync::{mpsc, watch};
 
 use super::entries::{bootstrap, pass, settle, stage, submission};
@@ -47,21 +53,33 @@ impl SnapshotSource for NoSnapshots {
 }
 
 #[tokio::test]
-async fn link_reports_to_the_released_queue_and_ends_with_it() {
+async fn link_carries_events_and_calls_through_the_released_queues_and_ends_with_them() {
     let directory = tempfile::tempdir().unwrap();
-    let endpoint = Endpoint::Unix(directory.path().join("missing.sock"));
+    let socket = directory.path().join("machine.sock");
+    let listener = Listener::unix(&socket).await.unwrap();
     let identity = RaftIdentity { cluster: 1, node: NodeId(1), boot: 1 };
-    let ((events, mut told), (_calls, queue)) = (mpsc::channel(1), mpsc::channel(1));
-    let known = watch::Sender::default();
-    let link = tokio::spawn(machine_link::run(
-        endpoint,
-        identity,
-        Arc::new(NoSnapshots),
-        known,
-        events,
-        queue,
-    ));
-    assert_matches!(told.recv().await, Some(CommitsEvent::Machine(MachineEvent::Detached { .. })));
-    drop(told);
-    link.await.unwrap();
+    let ((events, mut told), (calls, queue)) = (mpsc::channel(1), mpsc::channel(1));
+    let (source, known) = (Arc::new(NoSnapshots), watch::Sender::default());
+    let link =
+        Box::pin(machine_link::run(Endpoint::Unix(socket), identity, source, known, events, queue));
+    let program = async move {
+        let host = Host::new(Register::new(), Box::new(MemoryAttachment::default())).unwrap();
+        let policy = SyncPolicy { interval: Duration::from_secs(1), entries: 1 };
+        let (machine, _ended) = worker::spawn(host, policy).unwrap();
+        let io = listener.accept().await.unwrap();
+        tokio::spawn(protocol::machine::serve(io, true, server::Connection::new(machine)));
+        loop {
+            let event = told.recv().await.unwrap();
+            if let CommitsEvent::Machine(MachineEvent::Attached { attachment, .. }) = event {
+                let task = MachineTask::Refuse("not this one".to_owned());
+                calls.send(MachineCall { attachment, task }).await.unwrap();
+            } else if matches!(event, CommitsEvent::Machine(MachineEvent::Detached { reason, .. }) if reason == "not this one")
+            {
+                break;
+            }
+        }
+    };
+    // The link pauses after a refusal, and then finds its queue closed.
+    let both = async { tokio::join!(link, program) };
+    tokio::time::timeout(Duration::from_mins(1), both).await.unwrap();
 }

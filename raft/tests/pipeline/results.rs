@@ -81,6 +81,12 @@ impl Node {
         self.machine.loses_results = false;
     }
 
+    /// The link tells what an entry has done, before the answers that wait.
+    fn trace(&mut self, entry: u64, writes: Option<u32>) {
+        let traces = Detail::Traces(vec![Trace::new(entry, writes)]);
+        self.answers.insert(0, LinkEvent::Released(MachineEvent::Alive, traces));
+    }
+
     fn alone_with_tax() -> Self {
         let mut node = Self::shop(NodeId(1), Restored::default(), 19, "1.0");
         node.inbox.push(EntriesEvent::Bootstrap(membership(&[1], &[])));
@@ -509,7 +515,7 @@ fn timer_is_replayed_only_in_the_same_surroundings() {
     node.pass_ms(100);
     for (package, is_stopped) in [("2.0", true), ("1.0", false)] {
         node.restart_with(19, package);
-        node.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, None)]));
+        node.trace(entry, None);
         node.pass_ms(2_000);
         if is_stopped {
             assert_contains!(node.read(false), format!("entry {entry} has run a timer"), "tax was");
@@ -557,7 +563,7 @@ fn copies_that_have_replayed_in_other_surroundings_outvote_nobody() {
 /// Returns the entry of an event at which node 1 runs a timer.
 fn fire_timer(leader: &mut Node) -> u64 {
     let entry = leader.end() + 1;
-    leader.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, None)]));
+    leader.trace(entry, None);
     leader.submit(Kind::Event, Event::default().encode());
     entry
 }
@@ -572,7 +578,7 @@ fn copy_that_was_down_does_not_run_an_old_timer_in_other_surroundings() {
     nodes[..2].iter_mut().for_each(|node| node.restart_with(19, "2.0"));
     nodes[2] = Node::shop(id, short_log, 19, "2.0");
     for node in &mut nodes {
-        node.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, None)]));
+        node.trace(entry, None);
     }
     run(&mut nodes, 500);
     for node in &mut nodes {
@@ -591,7 +597,7 @@ fn timer_that_no_leader_has_run_may_run_in_other_surroundings() {
         node.restart_with(19, "2.0");
     }
     for node in &mut nodes {
-        node.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, None)]));
+        node.trace(entry, None);
     }
     run(&mut nodes, 500);
     assert_eq!(nodes.each_mut().map(Node::difference), [None, None, None]);
@@ -601,12 +607,12 @@ fn timer_that_no_leader_has_run_may_run_in_other_surroundings() {
 fn replay_that_writes_something_else_differs_although_its_result_is_equal() {
     let mut node = Node::alone_with_tax();
     let entry = node.end() + 1;
-    node.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, Some(1))]));
+    node.trace(entry, Some(1));
     node.submit(Kind::Apply, "buy");
     node.pass_ms(100);
     for (writes, differs) in [(2, true), (1, false)] {
         node.restart_with(19, "2.0");
-        node.stage.handle_extra(ExtraEvent::Traces(vec![Trace::new(entry, Some(writes))]));
+        node.trace(entry, Some(writes));
         node.pass_ms(2_000);
         assert_eq!(node.difference().is_some(), differs);
     }
