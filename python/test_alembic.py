@@ -1,11 +1,17 @@
 """Migrations that are generated from models. Needs `outrigger` on the path."""
 
+import re
+import sys
 from decimal import Decimal
+from typing import Any
 
+import pytest
 import sqlalchemy as sa
-from outrigger.alembic import next_migration
+from outrigger.alembic import main, next_migration
+from outrigger.sqlalchemy import engine
+from sqlalchemy.dialects import postgresql
 
-from outrigger import App, Sandbox
+from outrigger import App, FloatWarning, Sandbox
 
 
 def test_alembic_writes_the_next_migration_and_keeps_what_it_does_not_know() -> None:
@@ -103,3 +109,283 @@ def test_new_column_gets_the_default_of_its_model_and_a_loss_is_named() -> None:
     assert "post.old is dropped" in second and "other has no model" in second
     with Sandbox(App("test", {**first, "2": second}, times="sqlite")) as box:
         assert box.sql("SELECT * FROM post") == [(1, "it's :new", "0.00")]
+
+
+def app_with(*migrations: str) -> App:
+    return App("test", {str(at): it for at, it in enumerate(migrations, 1)}, edition=2027)
+
+
+def models_with(*parts: Any, **options: Any) -> sa.MetaData:
+    return sa.Table("t", sa.MetaData(), *parts, **options).metadata
+
+
+def key(kind: Any = sa.Integer) -> sa.Column[Any]:
+    return sa.Column("id", kind, primary_key=True)
+
+
+def rows_after(select: str, *migrations: str) -> list[tuple[Any, ...]]:
+    with Sandbox(app_with(*migrations)) as box:
+        return box.sql(select)
+
+
+def without_stops(migration: str) -> str:
+    return re.sub(r"INSERT INTO _stops .*(\n    FROM .*)?;\n", "", migration)
+
+
+def test_date_and_text_keep_their_days_as_times() -> None:
+    """Alembic's CAST made 2026 of each."""
+    first = """CREATE TABLE t (a DATE, b VARCHAR, c VARCHAR);
+        INSERT INTO t VALUES ('2026-03-17', '2026-03-17T09:30', 'true')"""
+    models = models_with(
+        sa.Column("a", sa.DateTime), sa.Column("b", sa.DateTime), sa.Column("c", sa.Boolean)
+    )
+    with Sandbox(app_with(first)) as box:
+        box.upgrade(app_with(first, next_migration(app_with(first), models)))
+        [row] = box.sql("SELECT * FROM t")
+    assert row == ("2026-03-17 00:00:00.000000", "2026-03-17 09:30:00.000000", 1)
+
+
+class Cents(sa.TypeDecorator[Decimal]):
+    impl, cache_ok = sa.Integer, True
+
+    def process_result_value(self, value: Any, dialect: Any) -> Decimal:
+        return Decimal(value) / 100
+
+
+@pytest.mark.parametrize(
+    ("old", "value", "new", "reason", "decided"),
+    [
+        (sa.Numeric(9, 3), "'1.005'", sa.Numeric(9, 2), "does not fit", "1.01"),
+        (sa.Enum("new", "old"), "'old'", sa.Enum("new", "due"), "does not fit", "old"),
+        (Cents, "910", sa.Numeric(9, 2), "no conversion", "910"),
+    ],
+)
+def test_lossy_change_of_a_type_stops_until_a_person_has_decided(
+    old: Any, value: str, new: Any, reason: str, decided: str
+) -> None:
+    first = next_migration(app_with(), models_with(sa.Column("a", old)))
+    first += f"INSERT INTO t VALUES ({value})"
+    second = next_migration(app_with(first), models_with(sa.Column("a", new)))
+    with Sandbox(app_with(first)) as box:
+        with pytest.raises(RuntimeError, match=f"t.a changes .*{reason}"):
+            box.upgrade(app_with(first, second))
+        box.upgrade(app_with(first, without_stops(second)))
+        assert box.sql("SELECT a FROM t") == [(decided,)]
+
+
+@pytest.mark.parametrize(
+    ("more", "reason"),
+    [
+        ("INSERT INTO t VALUES (1, 'a')", "t.old is dropped"),
+        ("CREATE TABLE other AS SELECT 1", "other has no model"),
+        ("CREATE VIEW olds AS SELECT old FROM t", "the view olds would no longer work"),
+        ("CREATE TRIGGER a AFTER DELETE ON t BEGIN SELECT old.old; END", "a trigger of t would"),
+        ("CREATE VIRTUAL TABLE s USING fts5(old, content = t)", "the search s would"),
+    ],
+)
+def test_with_the_edition_a_drop_stops_at_data_and_at_its_users(more: str, reason: str) -> None:
+    first = f"CREATE TABLE t (id INTEGER PRIMARY KEY, old TEXT); {more}"
+    with pytest.raises(RuntimeError, match=reason):
+        Sandbox(app_with(first, next_migration(app_with(first), models_with(key()))))
+
+
+NOTES = """CREATE TABLE t (id VARCHAR NOT NULL PRIMARY KEY, n INTEGER, word VARCHAR);
+    CREATE VIRTUAL TABLE s USING fts5(word{});
+    CREATE TRIGGER added AFTER INSERT ON t BEGIN
+        INSERT INTO s (rowid, word) VALUES (new.rowid, new.word); END;
+    INSERT INTO t (rowid, id, n, word) VALUES (2, 'b', 7, 'banana'), (3, 'c', 2, 'cherry')"""
+
+
+@pytest.mark.parametrize("new_key", ["id", "n", "added"])
+def test_search_finds_the_same_rows_after_a_rebuild(new_key: str) -> None:
+    """The new table had other rowids, so a search for banana found cherry."""
+    first = NOTES.format(", content = 't'")
+    models = models_with(
+        sa.Column("id", sa.String),
+        *(sa.Column(it, sa.Integer) for it in sorted({"n", new_key} - {"id"})),
+        sa.Column("word", sa.String, nullable=False),
+        sa.PrimaryKeyConstraint(new_key),
+    )
+    found = "SELECT t.word FROM s JOIN t ON t.rowid = s.rowid WHERE s MATCH 'banana'"
+    assert rows_after(found, first, next_migration(app_with(first), models)) == [("banana",)]
+
+
+def test_new_rowids_stop_at_a_search_that_cannot_fill_itself() -> None:
+    first = NOTES.format("")
+    columns = sa.Column("id", sa.String), sa.Column("n", sa.Integer), sa.Column("word", sa.String)
+    second = next_migration(app_with(first), models_with(*columns, sa.PrimaryKeyConstraint("n")))
+    with pytest.raises(RuntimeError, match="the search s refers to rowids"):
+        Sandbox(app_with(first, second))
+
+
+def test_new_key_invents_no_number_and_a_new_constraint_drops_no_row() -> None:
+    first = "CREATE TABLE t (id INTEGER); INSERT INTO t VALUES (1), (1), (NULL)"
+    unique = sa.UniqueConstraint("id", sqlite_on_conflict="REPLACE")
+    cases = {"has NULL": models_with(key()), "UNIQUE": models_with(sa.Column("id", sa.INT), unique)}
+    for reason, models in cases.items():
+        with pytest.raises(RuntimeError, match=reason):
+            Sandbox(app_with(first, next_migration(app_with(first), models)))
+
+
+def test_table_with_a_generated_column_is_rebuilt() -> None:
+    """The copy named that column, which SQLite refuses."""
+    first = (
+        "CREATE TABLE t (boxes INTEGER, pieces INTEGER AS (boxes * 12)); INSERT INTO t VALUES (2)"
+    )
+    models = models_with(
+        sa.Column("boxes", sa.Integer, nullable=False),
+        sa.Column("pieces", sa.Integer, sa.Computed("boxes * 12")),
+    )
+    second = next_migration(app_with(first), models)
+    assert rows_after("SELECT * FROM t", first, second) == [(2, 24)]
+
+
+def test_rules_follow_the_model_and_those_written_by_hand_stay() -> None:
+    def models(*more: Any, default: str | None = None) -> sa.MetaData:
+        columns = sa.Column("a", sa.Integer, server_default=default), sa.Column("b", sa.Integer)
+        return models_with(*columns, *more)
+
+    first = next_migration(
+        app_with(),
+        models(
+            sa.CheckConstraint("a > 0"),
+            sa.UniqueConstraint("a"),
+            sa.Index("some", "b", unique=True, sqlite_where=sa.text("b > 9")),
+            sa.Index("sums", sa.text("a + b")),
+            default="1",
+        ),
+    ).replace("b INTEGER", "b INTEGER DEFAULT 5 CHECK (b <> 6)")
+    second = next_migration(app_with(first), models(sa.Index("some", "b", unique=True)))
+    third = """INSERT OR IGNORE INTO t VALUES (0, 1), (0, 2), (7, 2), (8, 6);
+        INSERT INTO t DEFAULT VALUES; CREATE INDEX sums ON t (a)"""
+    assert rows_after("SELECT * FROM t", first, second, third) == [(0, 1), (0, 2), (None, 5)]
+
+
+def test_changed_check_replaces_that_of_an_earlier_release() -> None:
+    first = "CREATE TABLE t (a INTEGER, CHECK (a > 0))"
+    models = models_with(sa.Column("a", sa.Integer), sa.CheckConstraint("a >= 0"))
+    second = next_migration(app_with(first), models)
+    assert "Look at this: t loses CHECK (a > 0)" in second
+    third = "INSERT OR IGNORE INTO t VALUES (0), (-1)"
+    assert rows_after("SELECT * FROM t", first, second, third) == [(0,)]
+
+
+WRITTEN = """CREATE TABLE parent (id INTEGER PRIMARY KEY AUTOINCREMENT);
+    CREATE TABLE "T" ( -- A comment, with a comma (and a bracket.
+        [id] TEXT CONSTRAINT named PRIMARY KEY ON CONFLICT FAIL,
+        "a ""b" INT DEFAULT -1 CONSTRAINT small CHECK(("a ""b")!=9) NOT NULL,
+        parent INTEGER REFERENCES parent ON DELETE SET NULL NOT DEFERRABLE,
+        mail TEXT COLLATE NOCASE UNIQUE DEFAULT 'it''s' CHECK (mail <> ''),
+        at DATETIME DEFAULT (datetime('now')), is_new BOOLEAN DEFAULT TRUE, anything,
+        price DECIMAL_TEXT(9, 2) COLLATE decimal DEFAULT '0.00', state VARCHAR(3),
+        twice INTEGER AS (parent * 2) STORED
+    ) WITHOUT ROWID;
+    CREATE UNIQUE INDEX mails ON t (mail COLLATE BINARY DESC) WHERE is_new;
+    CREATE INDEX lengths ON t (length(mail));
+    CREATE VIEW ids AS SELECT id FROM t"""
+
+
+def written_models(*more: Any) -> sa.MetaData:
+    models = models_with(
+        key(sa.Text),
+        sa.Column('a "b', sa.Integer, nullable=False, server_default="-1"),
+        sa.Column("parent", sa.ForeignKey("parent.id")),
+        sa.Column("mail", sa.Text, unique=True),
+        sa.Column("at", sa.DateTime, server_default=sa.func.now()),
+        sa.Column("is_new", sa.Boolean, server_default="true"),
+        sa.Column("anything", sa.Integer),
+        sa.Column("price", sa.Numeric(9, 2), server_default="0"),
+        sa.Column("state", sa.Enum("new", "old")),
+        sa.Column("twice", sa.Integer),
+        sa.CheckConstraint('"a ""b" <> 9'),
+        sa.Index("mails", "mail", unique=True),
+        *more,
+    )
+    sa.Table("parent", models, key())
+    return models
+
+
+def test_unchanged_models_give_no_migration_whoever_has_written_the_tables() -> None:
+    assert next_migration(app_with(WRITTEN), written_models()) == ""
+    with Sandbox(app_with()) as box, engine(box).begin() as connection:
+        written_models().create_all(connection)
+        created = connection.exec_driver_sql(
+            "SELECT sql FROM sqlite_schema WHERE tbl_name IN ('t', 'parent') AND sql NOT NULL"
+        )
+        first = ";".join(created.scalars())
+    assert next_migration(app_with(first), written_models()) == ""
+
+
+def test_rebuilt_table_keeps_each_clause_that_was_written_by_hand() -> None:
+    models = written_models(sa.UniqueConstraint("state"))
+    second = next_migration(app_with(WRITTEN), models)
+    clauses = ["ON CONFLICT FAIL", "SET NULL NOT DEFERRABLE", "COLLATE NOCASE", "'it''s'", "STORED"]
+    clauses += ["mail <> ''", "WITHOUT ROWID", "BINARY DESC) WHERE is_new", "length(mail)"]
+    assert [it for it in clauses if it not in second] == [] and "--" not in second
+    assert next_migration(app_with(WRITTEN, second), models) == ""
+
+
+def test_command_names_what_only_the_table_has(monkeypatch: Any, capsys: Any) -> None:
+    program = sys.modules[__name__]
+    monkeypatch.setattr(program, "APP", app_with(WRITTEN), raising=False)
+    monkeypatch.setattr(program, "MODELS", written_models(), raising=False)
+    monkeypatch.setattr(sys, "argv", ["", f"{__name__}:APP", f"{__name__}:MODELS"])
+    main()
+    printed = capsys.readouterr()
+    assert printed.out == "" and "T.mail keeps CHECK (mail <> '')" in printed.err
+
+
+def test_models_for_postgresql_give_tables_that_work() -> None:
+    models = models_with(
+        key(sa.BigInteger),
+        sa.Column("is_paid", sa.Boolean, server_default="false"),
+        sa.Column("token", postgresql.UUID),
+        sa.Index("some", "token", unique=True, postgresql_where=sa.text("is_paid")),
+    )
+    first = next_migration(app_with(), models)
+    assert "Look at this: the index some has postgresql_where" in first
+    assert rows_after("SELECT * FROM t", first, "INSERT INTO t DEFAULT VALUES") == [(1, 0, None)]
+    assert next_migration(app_with(first), models) == ""
+
+
+def test_existing_rows_get_a_default_as_the_model_would_store_it() -> None:
+    first = "CREATE TABLE t (id INTEGER PRIMARY KEY); INSERT INTO t VALUES (1)"
+    defaults: list[tuple[Any, Any]] = [
+        (sa.LargeBinary, b"a"),
+        (sa.JSON, {"a": 1}),
+        (sa.Boolean, True),
+        (sa.Float, -0.5),
+    ]
+    columns = [sa.Column(f"c{at}", kind, default=it) for at, (kind, it) in enumerate(defaults)]
+    second = next_migration(app_with(first), models_with(key(), *columns))
+    assert rows_after("SELECT * FROM t", first, second) == [(1, b"a", '{"a": 1}', 1, -0.5)]
+
+
+def test_sqlalchemy_reflects_a_generated_table() -> None:
+    first = next_migration(app_with(), written_models())
+    with Sandbox(app_with(first)) as box, engine(box).connect() as connection:
+        found = sa.inspect(connection)
+        assert [it["column_names"] for it in found.get_unique_constraints("t")] == [["mail"]]
+        assert [it["sqltext"] for it in found.get_check_constraints("t")] == ['"a ""b" <> 9']
+        columns = {it["name"]: (str(it["type"]), it["default"]) for it in found.get_columns("t")}
+        assert columns["is_new"] == ("BOOLEAN", "1") and columns["at"][0] == "DATETIME"
+
+
+def test_formulas_of_an_earlier_release_give_no_migration() -> None:
+    first = """CREATE TABLE t (price DECIMAL_TEXT(9, 2) COLLATE decimal, n INTEGER,
+        total DECIMAL_TEXT(9, 2) COLLATE decimal
+            GENERATED ALWAYS AS ((CAST(decimal_mul(price, n) AS TEXT) COLLATE decimal)),
+        CHECK (price >= '0.50'))"""
+    price, n = sa.Column("price", sa.Numeric(9, 2)), sa.Column("n", sa.Integer)
+    total = sa.Column("total", sa.Numeric(9, 2), sa.Computed(price * n))
+    models = models_with(price, n, total, sa.CheckConstraint(price >= Decimal("0.50")))
+    assert next_migration(app_with(first), models) == ""
+
+
+def test_edition_refuses_an_inexact_formula_only_in_a_table_that_is_written() -> None:
+    first = "CREATE TABLE t (a DECIMAL_TEXT COLLATE decimal, CHECK (a * 2 > 1))"
+    models = models_with(sa.Column("a", sa.Numeric), sa.CheckConstraint("a * 2 > 1"))
+    with pytest.warns(FloatWarning):
+        assert next_migration(app_with(first), models) == ""
+    with pytest.warns(FloatWarning), pytest.raises(TypeError, match="float"):
+        next_migration(app_with(), models)

@@ -1,82 +1,163 @@
-"""Tells Alembic what it would lose when it rebuilds a table, because SQLAlchemy does not reflect it."""
+"""Writes the statements that change one table, with a new table where SQLite cannot alter it."""
 
 from __future__ import annotations
 
-import itertools
-from typing import Any
+import dataclasses
+import re
 
-import sqlalchemy as sa
+from ._changes import Change
+from ._conversions import convert, literal
+from ._definitions import Table, names_in
 
-from ._parameters import tokens
-
-# What a rebuilt table must still have.
-_CLAUSES = ("COLLATE", "CHECK", "AUTOINCREMENT", "CONFLICT", "DEFERRABLE", "STRICT", "WITHOUT", "CASCADE")
-
-
-def name_of(constraint: Any, table: str) -> str:
-    """Alembic copies, adds and drops only constraints that have a name."""
-    prefix = "fk" if isinstance(constraint, sa.ForeignKeyConstraint) else "uq"
-    return "_".join([prefix, table, *constraint.columns.keys()])
+_STOPS = """\
+CREATE TEMP TABLE _stops (reason TEXT);
+CREATE TEMP TRIGGER _stop BEFORE INSERT ON _stops BEGIN SELECT RAISE(ABORT, new.reason); END;
+"""
 
 
-def _words(connection: sa.Connection, table: str) -> list[str]:
-    sql = connection.exec_driver_sql("SELECT sql FROM sqlite_schema WHERE name = ?", (table,)).scalar_one()
-    return [it[0] for it in tokens(sql)]
+def quoted(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
 
 
-def clauses(connection: sa.Connection, table: str) -> dict[str, int]:
-    words = [it.upper() for it in _words(connection, table)]
-    return {it: words.count(it) for it in _CLAUSES}
+@dataclasses.dataclass
+class Migration:
+    # With the edition, a value is dropped only after a person has deleted the statement that stops it.
+    stops_at_drops: bool
+    notes: list[str] = dataclasses.field(default_factory=list)
+    stops: list[str] = dataclasses.field(default_factory=list)
+    statements: list[str] = dataclasses.field(default_factory=list)
+
+    def stop(self, reason: str, advice: str, rows: str = "") -> None:
+        """Lets the migration fail, always or if it finds such `rows` before it has changed anything."""
+        text = literal(f"{reason}. {advice}, then delete this statement")
+        self.stops.append(f"INSERT INTO _stops SELECT {text}" + (rows and f"\n    FROM {rows}"))
+
+    def drop(self, note: str, rows: str) -> None:
+        self.notes.append(note)
+        if self.stops_at_drops:
+            self.stop(note.partition(". ")[0], "Make sure that nobody needs the data", rows)
+
+    def __str__(self) -> str:
+        notes = "".join(f"-- Look at this: {' '.join(it.split())}\n" for it in self.notes)
+        stops = [*self.stops, "DROP TABLE _stops"] if self.stops else []
+        statements = "".join(f"{it};\n" for it in [*stops, *self.statements])
+        return notes + (_STOPS if stops else "") + statements
 
 
-def reflect(connection: sa.Connection, name: str) -> sa.Table:
-    """Returns a table with its collations, and with a name for each constraint."""
-    words = _words(connection, name)
-    counts = "AUTOINCREMENT" in map(str.upper, words)
-    table = sa.Table(name, sa.MetaData(), autoload_with=connection, sqlite_autoincrement=counts)
-    depth, column = 0, None
-    for word, following in itertools.pairwise(words):
-        depth += (word == "(") - (word == ")")
-        if depth == 1 and word in ("(", ","):
-            column = table.c.get(following.strip("\"`[]'"))
-        elif depth == 1 and word.upper() == "COLLATE" and column is not None and isinstance(column.type, sa.String):
-            column.type.collation = following.strip("\"`[]'")
-    checks = sorted((it for it in table.constraints if isinstance(it, sa.CheckConstraint)), key=lambda it: str(it.sqltext))
-    for number, check in enumerate(checks, 1):
-        while not check.name or [it.name for it in checks].count(check.name) > 1:
-            check.name, number = f"ck_{name}_{number}", number + 1
-    for it in table.constraints:
-        if isinstance(it, (sa.ForeignKeyConstraint, sa.UniqueConstraint)) and not it.name:
-            it.name = name_of(it, name)
-    # SQLAlchemy does not see them where a column has its own REFERENCES.
-    actions = """SELECT "from", "table", nullif(on_delete, 'NO ACTION'), nullif(on_update, 'NO ACTION') FROM pragma_foreign_key_list(?)"""
-    for own, parent, on_delete, on_update in connection.exec_driver_sql(actions, (name,)).all():
-        for key in table.foreign_key_constraints:
-            if key.columns.keys() == [own] and key.referred_table.name == parent:
-                key.ondelete, key.onupdate = on_delete, on_update
-                key.elements[0].ondelete, key.elements[0].onupdate = on_delete, on_update
-    return table
+def alter(migration: Migration, change: Change, triggers: list[str], searches: dict[str, str]) -> None:
+    """`triggers` are those of the table. `searches` has the statement of each full-text index."""
+    old, new = change.old, change.new
+    migration.notes += change.notes
+    if not change.needs_rebuild:
+        migration.statements += [
+            f"ALTER TABLE {old.spelling} ADD COLUMN {new.column_sql(it)}" for it in change.added
+        ]
+        return
+    values, name = _values(migration, change), f"_new_{old.name}"
+    spelling = name if re.fullmatch(r"\w+", name) else quoted(name)
+    migration.statements.append(new.sql(spelling))
+    if old.has_counter and new.has_counter:  # The new table would use deleted ids again.
+        migration.statements.append(
+            f"INSERT INTO sqlite_sequence SELECT {literal(name)}, seq "
+            f"FROM sqlite_sequence WHERE name = {literal(old.name)}"
+        )
+    select = f"SELECT {', '.join(values.values())} FROM {old.spelling}"
+    migration.statements += [
+        # A constraint with ON CONFLICT would otherwise drop rows.
+        f"INSERT OR ABORT INTO {spelling} ({', '.join(values)})\n    {select}",
+        f"DROP TABLE {old.spelling}",
+        # SQLite would otherwise fail at each view and trigger that names the dropped table.
+        "PRAGMA legacy_alter_table = ON",
+        f"ALTER TABLE {spelling} RENAME TO {old.spelling}",
+        "PRAGMA legacy_alter_table = OFF",
+        *triggers,
+    ]
+    changed = {
+        key
+        for key in change.converted
+        if values.get(new.columns[key].spelling) != old.columns[key].spelling
+    }
+    _keep_searches(migration, change, changed, triggers, searches)
 
 
-def ordered_indexes(connection: sa.Connection, table: str) -> dict[str, str]:
-    """Returns the statement of each index that names a collation or a direction."""
-    indexes = "SELECT name, sql FROM sqlite_schema WHERE type = 'index' AND tbl_name = ? AND sql NOT NULL"
-    return {name: sql for name, sql in connection.exec_driver_sql(indexes, (table,))
-            if {"COLLATE", "DESC"} & {it[0].upper() for it in tokens(sql)}}
+def _rowid(*tables: Table) -> str | None:
+    """Returns a name for the rowid that no column has taken."""
+    if any("WITHOUT" in it.options for it in tables):
+        return None
+    free = (it for it in ("rowid", "_rowid_", "oid") if all(it not in t.columns for t in tables))
+    return next(free, None)
 
 
-def with_counter(statements: list[str], table: str) -> list[str]:
-    """Lets a new table go on with the AUTOINCREMENT of the one that it replaces. It would use deleted ids again."""
-    for at, statement in enumerate(statements):
-        words = [it[0].strip('"') for it in tokens(statement)]
-        if words[:2] == ["CREATE", "TABLE"] and "AUTOINCREMENT" in words:
-            new, old = (it.replace("'", "''") for it in (words[2], table))
-            count = f"INSERT INTO sqlite_sequence SELECT '{new}', seq FROM sqlite_sequence WHERE name = '{old}';"
-            return [*statements[:at + 1], count, *statements[at + 1:]]
-    return statements
+def _values(migration: Migration, change: Change) -> dict[str, str]:
+    """Returns what each column of the new table gets, and adds the stops for what would be lost."""
+    old, new, values = change.old, change.new, {}
+    if rowid := _rowid(old, new):
+        if new.rowid_column is None:
+            values[rowid] = rowid
+        elif new.rowid_column in change.added:
+            values[new.columns[new.rowid_column].spelling] = rowid
+    for key, column in old.columns.items():
+        place, rows = change.place(key), f"{old.spelling} WHERE {column.spelling} IS NOT NULL"
+        if key in new.columns and not new.find("GENERATED", key):
+            values[new.columns[key].spelling] = _value(migration, change, key, rows)
+        elif old.find("GENERATED", key):
+            continue
+        elif key in new.columns:
+            migration.notes.append(reason := f"{place} is computed now, so its values are lost")
+            migration.stop(reason, "Make sure that nobody needs them", rows)
+        else:
+            migration.drop(
+                f"{place} is dropped, with its data. "
+                "To keep the data under another name, write ALTER TABLE … RENAME COLUMN",
+                rows,
+            )
+    key = new.rowid_column or ""
+    if key in old.columns and key != old.rowid_column and not old.find("NOT NULL", key):
+        # SQLite would invent a number for each NULL.
+        rows = f"{old.spelling} WHERE {old.columns[key].spelling} IS NULL"
+        migration.stop(f"{change.place(key)} is the key now, but a row has NULL", "Fill it first", rows)
+    return values
 
 
-def floats(connection: sa.Connection, table: sa.Table) -> list[str]:
-    """Returns the columns of the type `Numeric` that another driver has created."""
-    plain = "SELECT name FROM pragma_table_info(?) WHERE type LIKE 'NUMERIC%' OR type LIKE 'DECIMAL' OR type LIKE 'DECIMAL(%'"
-    return [*connection.exec_driver_sql(plain, (table.name,)).scalars()]
+def _value(migration: Migration, change: Change, key: str, rows: str) -> str:
+    old, new = change.old.columns[key], change.new.columns[key]
+    if key not in change.converted:
+        return old.spelling
+    was, now = ((it.mark or it.type).removesuffix(" COLLATE decimal") for it in (old, new))
+    reason = f"{change.place(key)} changes from {was} to {now}"
+    if not (found := convert(old, new)):
+        migration.notes.append(reason := f"{reason}, and no conversion is known to be right")
+        migration.stop(reason, f"Write one into the SELECT from {change.old.name}", rows)
+        return old.spelling
+    if found.fits:
+        migration.stop(
+            f"{reason}, and a value does not fit",
+            "Correct the rows that this statement finds. "
+            f"Or check what the SELECT from {change.old.name} makes of them",
+            f"{rows} AND ({found.fits}) IS NOT 1",
+        )
+    return found.value
+
+
+def _keep_searches(
+    migration: Migration,
+    change: Change,
+    changed: set[str],
+    triggers: list[str],
+    searches: dict[str, str],
+) -> None:
+    """A full-text index refers to the rowids and the texts of the table that it covers."""
+    old, new = change.old, change.new
+    has_rowids = _rowid(old, new) and new.rowid_column in (None, old.rowid_column, *change.added)
+    if not has_rowids and "WITHOUT" not in old.options:
+        changed = changed | {"rowid", "_rowid_", "oid"}
+    for name, sql in searches.items():
+        content = re.search(r"""(?i)\bcontent\s*=\s*(?:['"`[](.*?)['"`\]]|(\w+))""", sql)
+        if content and (content[1] or content[2] or "").lower() == old.name.lower():
+            if changed & (names_in(sql.replace("'", '"')) | {"rowid"}):
+                it = quoted(name)
+                migration.statements.append(f"INSERT INTO {it} ({it}) VALUES ('rebuild')")
+        elif any(name.lower() in it and changed & it for it in map(names_in, triggers)):
+            reason = f"the search {name} refers to rowids or values of {old.name} that change"
+            migration.notes.append(reason)
+            migration.stop(reason, "Fill the search again at the end", old.spelling)

@@ -1,128 +1,150 @@
-"""Writes the next migration from the models, with Alembic.
+"""Writes the next migration from the models.
 
     python -m outrigger.alembic main:app models:SQLModel > migrations/002_add_age.sql
 
-It runs the app's migrations on empty tables, lets Alembic change these to fit the models, and prints the
-statements. Read them before you use them: Alembic takes a renamed column for a dropped one and a new one.
+It runs the app's migrations on empty tables, compares these with the models, and prints the statements that change
+them. Read them before you use them: a renamed column looks like a dropped one and a new one.
 """
 
 from __future__ import annotations
 
 import argparse
-import contextlib
+import functools
 import pkgutil
 import sys
-import textwrap
-import warnings
-from typing import Any
 
-from alembic.autogenerate import produce_migrations
+import sqlalchemy as sa
 from alembic.migration import MigrationContext
-from alembic.operations import Operations, ops
-from sqlalchemy import Connection, DefaultClause, MetaData, event, exc, inspect, literal, text
+from sqlalchemy import Connection, MetaData, exc
 
-from . import _rebuild
 from ._app import App
+from ._changes import Change, change_of, index_stays
+from ._declared import Declared
+from ._definitions import Column, Index, Table
+from ._rebuild import Migration, alter, quoted
 from ._sandbox import Sandbox
 from .sqlalchemy import engine
 
 __all__ = ["next_migration"]
 
-# Alembic does not know them. They would be lost with a table that it rebuilds, or would stop that.
-_UNKNOWN = ("SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE type IN ('trigger', 'view') OR type = 'index' "
-            "AND EXISTS (SELECT 1 FROM pragma_index_xinfo(sqlite_schema.name) WHERE cid = -2) ORDER BY type = 'trigger'")
-_NO_MODELS = "SELECT name FROM pragma_table_list WHERE type IN ('virtual', 'shadow')"
+_SCHEMA = """SELECT coalesce(list.type, it.type), it.name, lower(it.tbl_name), it.sql
+    FROM sqlite_schema it LEFT JOIN pragma_table_list list ON list.name = it.name AND it.type = 'table'
+    WHERE it.sql NOT NULL AND it.tbl_name NOT GLOB 'sqlite_*' AND it.tbl_name NOT GLOB 'outrigger_*' ORDER BY it.rowid"""
 
 
 def next_migration(app: App, metadata: MetaData) -> str:
-    """Returns the SQL that brings the tables of the app to these models. It is empty if Alembic sees no difference."""
-    lines: list[str] = []
-
-    def note(_connection: Any, _cursor: Any, statement: str, *_: Any) -> None:
-        if statement.split(None, 1)[0].upper() not in ("SELECT", "PRAGMA"):
-            lines.append(textwrap.dedent(statement).strip().replace(" \n", "\n").replace("\t", "    ") + ";")
-
-    with Sandbox(app) as sandbox, engine(sandbox).connect() as connection, warnings.catch_warnings():
-        warnings.filterwarnings("ignore", ".*expression-based index")  # They are handled below.
-        run, quote = connection.exec_driver_sql, connection.dialect.identifier_preparer.quote
-        searches, unknown = set(run(_NO_MODELS).scalars()), run(_UNKNOWN).all()
-        operations = Operations(MigrationContext.configure(connection, opts={
-            "include_name": lambda name, kind, _: kind != "table" or name not in searches}))
-        found = produce_migrations(operations.migration_context, metadata).upgrade_ops
-        event.listen(connection, "before_cursor_execute", note)
-        for change in found.ops if found else ():
-            if isinstance(change, ops.DropTableOp):
-                lines.append(f"-- Look at this: {change.table_name} has no model, so it is dropped, with its data")
-            if not isinstance(change, ops.ModifyTableOps):
-                operations.invoke(change)
-                continue
-            change.ops = [it for it in change.ops if not _is_about_rowid(it, change.table_name, connection)]
-            for kind, name, _, sql in reversed(unknown):
-                is_user = kind != "index" and change.table_name.lower() in sql.lower() or kind == "view"
-                if is_user and not all(isinstance(it, (ops.CreateIndexOp, ops.DropIndexOp)) for it in change.ops):
-                    run(f"DROP {kind.upper()} IF EXISTS {quote(name)}")
-            first, notes = len(lines), _alter(operations, connection, change)
-            lines[first:] = _rebuild.with_counter(lines[first:], change.table_name)
-            lines += [f"-- Look at this: {it}" for it in notes]
-        left = set(run("SELECT name FROM sqlite_schema").scalars())
-        for kind, name, table, sql in unknown:
-            if name not in left and (kind == "view" or table in left):
-                run(sql)
-                left.add(name)
-        for index in (it for table in metadata.tables.values() for it in sorted(table.indexes, key=str)):
-            if index.name not in left:
-                index.create(connection)
-    return "".join(f"{it}\n" for it in lines)
+    """Returns the SQL that brings the tables of the app to these models. It is empty if they have all that the models declare."""
+    return _generate(app, metadata)[0]
 
 
-def _is_about_rowid(step: Any, table: str, connection: Connection) -> bool:
-    """Alembic wants NOT NULL for an INTEGER PRIMARY KEY, which can never be NULL."""
-    key = "SELECT group_concat(name || ' ' || upper(type)) FROM pragma_table_info(?) WHERE pk"
-    return (isinstance(step, ops.AlterColumnOp) and step.modify_type is None
-            and connection.exec_driver_sql(key, (table,)).scalar() == f"{step.column_name} INTEGER")
+def _generate(app: App, metadata: MetaData) -> tuple[str, list[str]]:
+    """Also returns what the tables keep although no model declares it."""
+    with Sandbox(app) as sandbox, engine(sandbox).connect() as connection:
+        schema, migration = _Schema(connection), Migration(stops_at_drops=bool(app._edition))
+        named = {it.name.lower(): it for it in metadata.tables.values() if it.name.lower() not in schema.without_models}
+        models = {key: Declared.of(it, connection.dialect) for key, it in named.items()}
+        keys = {key: it.table.key for key, it in models.items()}
+        changes = {key: change_of(it, models[key], keys, functools.partial(schema.has_other_type, it, models[key]))
+                   for key, it in schema.tables.items() if key in models}
+        written = {key: it.table for key, it in models.items() if key not in changes}
+        written |= {key: it.new for key, it in changes.items() if it.needs_rebuild or it.added}
+        _write(migration, schema, models, changes)
+        for key, model in models.items():
+            if model.refusal and (key in written or any(it.sql in migration.statements for it in model.indexes)):
+                raise model.refusal
+        if any(key not in models for key in schema.tables) or any(it.added or it.dropped for it in changes.values()):
+            for name, error in schema.broken_by(written, models).items():
+                migration.notes.append(reason := f"{name} would no longer work: {error}")
+                migration.stop(reason, "Drop or replace it in this migration")
+    kept = [f"{change.place(it.owner) if it.owner else change.old.name} keeps {' '.join(it.text.split())}"
+            for change in changes.values() for it in change.undeclared]
+    return str(migration) if migration.statements else "", kept
 
 
-def _alter(operations: Operations, connection: Connection, change: ops.ModifyTableOps) -> list[str]:
-    """Returns what the author must look at."""
-    name, quote = change.table_name, connection.dialect.identifier_preparer.quote
-    table, before = _rebuild.reflect(connection, name), _rebuild.clauses(connection, name)
-    floats, notes = _rebuild.floats(connection, table), []
-    dropped = {it.index_name for it in change.ops if isinstance(it, ops.DropIndexOp)}
-    kept = {index: sql for index, sql in _rebuild.ordered_indexes(connection, name).items() if index not in dropped}
-    table.indexes -= {it for it in table.indexes if it.name in kept}
-    with operations.batch_alter_table(name, copy_from=table) as batch:
-        for step in change.ops:
-            if isinstance(step, (ops.AddConstraintOp, ops.DropConstraintOp)) and not step.constraint_name:  # type: ignore[union-attr]
-                step.constraint_name = _rebuild.name_of(step.to_constraint(), name)  # type: ignore[union-attr]
-            elif isinstance(step, ops.DropColumnOp):
-                notes.append(f"{name}.{step.column_name} is dropped, with its data. "
-                             "To keep the data under another name, write ALTER TABLE … RENAME COLUMN")
-            elif isinstance(step, ops.AddColumnOp) and not _add_default(step, connection):
-                notes.append(f"{name}.{step.column.name} is NOT NULL without a default, so this fails if the table has rows. Add a DEFAULT")
-            batch.invoke(step)
-    for index in sorted(kept.keys() - _rebuild.ordered_indexes(connection, name).keys()):
-        connection.exec_driver_sql(kept[index])
-    columns = {it["name"]: it["type"] for it in inspect(connection).get_columns(name)}
-    for column in sorted({*floats} & {*columns} - {*_rebuild.floats(connection, table)}):
-        it, scale = quote(column), getattr(columns[column], "scale", None)
-        exact = f"decimal_add(CAST({it} AS REAL), 0)" if scale is None else f"printf('%.{scale}f', {it})"
-        connection.exec_driver_sql(f"UPDATE {quote(name)} SET {it} = {exact} WHERE {it} IS NOT NULL")
-    after = _rebuild.clauses(connection, name)
-    notes += [f"{name} now has fewer clauses with {it}. Add them above, unless they belong to a dropped column"
-              for it in before if after[it] < before[it]]
-    return notes
+def _write(migration: Migration, schema: _Schema, models: dict[str, Declared], changes: dict[str, Change]) -> None:
+    wanted = {it.name.lower(): it for model in models.values() for it in model.indexes}
+    again = []
+    for key, index in schema.indexes.items():
+        if not (change := changes.get(index.table)):
+            continue
+        if not index_stays(index, wanted.get(key)):
+            migration.statements.append(f"DROP INDEX {index.spelling}")
+        elif index.mentions & {*change.dropped}:
+            migration.notes.append(f"the index {index.name} is dropped, because it uses a dropped column")
+        else:
+            wanted.pop(key, None)
+            again += [index] * change.needs_rebuild
+    for key, table in schema.tables.items():
+        if key not in models:
+            migration.drop(f"{table.name} has no model, so it is dropped, with its data", table.spelling)
+            migration.statements.append(f"DROP TABLE {table.spelling}")
+    for key, model in models.items():
+        if key in changes:
+            alter(migration, changes[key], schema.triggers.get(key, []), schema.searches)
+        else:
+            migration.statements.append(model.table.sql(model.table.spelling))
+        migration.notes += model.index_notes(wanted)
+        migration.statements += [it.sql for it in [*again, *wanted.values()] if it.table == key]
 
 
-def _add_default(step: ops.AddColumnOp, connection: Connection) -> bool:
-    """Gives the rows that exist the default of the model. Returns whether they get a valid value."""
-    default: Any = step.column.default
-    step.column = step.column._copy()
-    step.column.default = None  # A rebuild would pass it as a parameter.
-    if step.column.server_default is None and default is not None and default.is_scalar:
-        with contextlib.suppress(exc.CompileError):
-            value = literal(default.arg, step.column.type).compile(connection, compile_kwargs={"literal_binds": True})
-            step.column.server_default = DefaultClause(text(str(value).replace(":", r"\:")))
-    return bool(step.column.nullable or step.column.server_default is not None)
+class _Schema:
+    """What the app's migrations have created. Its keys are names in lower case."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection, self._run = connection, connection.exec_driver_sql
+        self._inspector, self._alembic = sa.inspect(connection), MigrationContext.configure(connection).impl
+        self.tables, self.indexes = dict[str, Table](), dict[str, Index]()
+        self.triggers, self.searches, self._views = dict[str, list[str]](), dict[str, str](), list[str]()
+        self.without_models = {"alembic_version"}
+        for kind, name, table, sql in self._run(_SCHEMA).all():
+            if kind == "trigger":
+                self.triggers.setdefault(table, []).append(sql)
+            elif kind == "index":
+                self.indexes[name.lower()] = Index.read(sql)
+            elif kind == "table" and name != "alembic_version":
+                self.tables[name.lower()] = Table.read(sql)
+            else:
+                self.without_models.add(name.lower())
+                self._views += [name] * (kind == "view")
+                self.searches |= {name: sql} if kind == "virtual" else {}
+
+    def has_other_type(self, table: Table, model: Declared, column: Column) -> bool:
+        """Alembic knows which names mean the same, such as INT and INTEGER."""
+        old = next(it["type"] for it in self._inspector.get_columns(table.name) if it["name"] == column.name)
+        new = model.columns[column.name.lower()]
+        return not isinstance(old, sa.types.NullType) and self._alembic.compare_type(sa.Column(column.name, old), new)
+
+    def broken_by(self, written: dict[str, Table], models: dict[str, Declared]) -> dict[str, str]:
+        """Changes the tables, and returns the error of each view, search and trigger that has worked before.
+
+        SQLite would report it only to the first command that uses them.
+        """
+        if not (self._views or self.searches or self.triggers):
+            return {}
+        before = self._errors()
+        for key, table in self.tables.items():
+            if key in written or key not in models:
+                self._run(f"DROP TABLE {table.spelling}")
+        for key, table in written.items():
+            for sql in [table.sql(table.spelling), *self.triggers.get(key, [])]:
+                self._run(sql)
+        return {name: error for (name, use), error in self._errors().items() if (name, use) not in before}
+
+    def _errors(self) -> dict[tuple[str, str], str]:
+        uses = [(f"the view {it}", f"SELECT * FROM {quoted(it)} LIMIT 0") for it in self._views]
+        uses += [(f"the search {it}", f"SELECT * FROM {quoted(it)} LIMIT 1") for it in self.searches]
+        for table in self.triggers:
+            columns = self._run("SELECT name FROM pragma_table_info(?)", (table,)).scalars().all()
+            it, nulls = quoted(table), ", ".join(f"{quoted(name)} = NULL" for name in columns)
+            writes = [f"INSERT INTO {it} DEFAULT VALUES", f"UPDATE {it} SET {nulls}", f"DELETE FROM {it}"]
+            uses += [(f"a trigger of {table}", f"EXPLAIN {write}") for write in writes if columns]
+        errors = {}
+        for name, sql in uses:
+            try:
+                self._run(sql).close()
+            except exc.OperationalError as error:
+                errors[name, sql[:14]] = str(error.orig)
+        return errors
 
 
 def main() -> None:
@@ -137,9 +159,11 @@ def main() -> None:
     if not isinstance(app, App) or not isinstance(metadata := getattr(models, "metadata", models), MetaData):
         parser.error("name an App, and then the base class of the models")
     try:
-        print(sql := next_migration(app, metadata), end="")
+        sql, kept = _generate(app, metadata)
+        print(sql, end="")
         sys.stderr.writelines(it for it in sql.splitlines(keepends=True) if it.startswith("-- Look"))
-    except RuntimeError as error:
+        sys.stderr.writelines(f"note: {it}, which its model does not declare\n" for it in kept)
+    except (RuntimeError, TypeError, exc.CompileError) as error:
         parser.exit(1, f"error: {error}\n")
 
 

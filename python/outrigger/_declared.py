@@ -1,0 +1,130 @@
+"""What a SQLAlchemy model declares, as the definitions that a migration compares and writes."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import json
+import math
+from collections.abc import Container, Iterator
+from typing import Any
+
+import sqlalchemy as sa
+from sqlalchemy.dialects import sqlite
+from sqlalchemy.schema import CreateIndex, CreateTable
+
+from ._conversions import FALSE, OWN_TYPE, TRUE, kind_of, literal
+from ._definitions import Clause, Column, Expression, Index, Table, clause
+
+# SQLite would turn some texts in such a column into numbers, so the node warns of these names.
+_BETTER_TYPES = {"UUID": "CHAR(32)", "JSONB": "JSON"}
+_MARKED = ("CHECK", "DEFAULT", "COLLATE", "GENERATED", "UNIQUE")
+_CONVERTERS = ("process_bind_param", "process_result_value", "bind_processor", "result_processor")
+
+
+@dataclasses.dataclass
+class Declared:
+    model: sa.Table
+    table: Table
+    indexes: list[Index]
+    columns: dict[str, sa.Column[Any]]  # By their names in lower case.
+    dialect: sa.Dialect
+    refusal: TypeError | None  # Why the edition does not let a migration write this model.
+
+    @classmethod
+    def of(cls, model: sa.Table, dialect: sa.Dialect) -> Declared:
+        if model.schema not in (None, "main"):
+            raise RuntimeError(f"there is only one schema, so remove that of {model.fullname}")
+        try:
+            (table, indexes), refusal = _compiled(model, dialect), None
+        except TypeError as error:  # A table that stays as it is only gets a warning.
+            (table, indexes), refusal = _compiled(model, type(dialect)()), error
+        # Earlier releases have written most expressions as SQLAlchemy's own dialect does.
+        with contextlib.suppress(sa.exc.CompileError):
+            plain, plain_indexes = _compiled(model, sqlite.dialect())
+            for its, other in zip(_expressions(table, indexes), _expressions(plain, plain_indexes)):
+                its.earlier = other.loose
+        columns = {it.name.lower(): it for it in model.columns}
+        for key, column in table.columns.items():
+            column.mark = _mark(columns[key].type, dialect)
+            column.type = _BETTER_TYPES.get(column.type, column.type)
+            # No other name of the type numbers new rows, and this one has 64 bits, too.
+            if columns[key] is model.autoincrement_column and kind_of(column) == "integer":
+                column.type = "INTEGER"
+        table.clauses = [with_stored_default(it, table) for it in table.clauses]
+        for it in table.clauses:
+            it.is_marked = it.kind in _MARKED
+        return cls(model, table, indexes, columns, dialect, refusal)
+
+    def python_default(self, key: str) -> Clause | None:
+        """Returns a `DEFAULT` that gives the existing rows what Python would give a new row."""
+        default: Any = self.columns[key].default
+        if default is None or not default.is_scalar:
+            return None
+        write = self.columns[key].type.dialect_impl(self.dialect).bind_processor(self.dialect)
+        match write(default.arg) if write else default.arg:
+            case str(text):
+                return clause(f"DEFAULT {literal(text)}", key)
+            case bytes(data):
+                return clause(f"DEFAULT x'{data.hex()}'", key)
+            case int(number) | float(number) if math.isfinite(number):
+                return clause(f"DEFAULT {number + 0}", key)  # Also for a bool or an IntEnum.
+        return None
+
+    def index_notes(self, names: Container[str]) -> list[str]:
+        """Returns what the author must know about these new indexes."""
+        return [
+            f"the index {it.name} has postgresql_where, which SQLite ignores. Add sqlite_where"
+            for it in sorted(self.model.indexes, key=str)
+            if str(it.name).lower() in names
+            and it.dialect_kwargs.get("postgresql_where") is not None
+            and it.dialect_kwargs.get("sqlite_where") is None
+        ]
+
+
+def _compiled(model: sa.Table, dialect: sa.Dialect) -> tuple[Table, list[Index]]:
+    table = Table.read(str(CreateTable(model).compile(dialect=dialect)))
+    indexes = [
+        Index.read(str(CreateIndex(it).compile(dialect=dialect)), True) for it in model.indexes
+    ]
+    return table, sorted(indexes, key=lambda it: it.name)
+
+
+def _expressions(table: Table, indexes: list[Index]) -> Iterator[Expression]:
+    yield from (it.value for it in table.clauses)
+    for index in indexes:
+        yield from (index.where, *(value for value, _ in index.parts))
+
+
+def with_stored_default(it: Clause, table: Table) -> Clause:
+    """Models for PostgreSQL have `server_default="false"`, and Python takes that text for true."""
+    if it.kind == "DEFAULT" and kind_of(table.columns[it.columns[0]]) == "boolean":
+        value = it.value.exact.strip("'").lower()
+        if value in TRUE + FALSE:
+            return clause(f"DEFAULT {int(value in TRUE)}", it.columns[0])
+    return it
+
+
+def _mark(kind: Any, dialect: sa.Dialect) -> str | None:
+    """Returns what the name of the type in SQLite does not tell a later migration."""
+    kind = kind._variant_mapping.get(dialect.name, kind)
+    if isinstance(kind, sa.Enum):
+        return "Enum " + json.dumps(kind.enums).replace("/", r"\/")
+    if isinstance(kind, sa.types.UserDefinedType | sqlite.DATETIME | sqlite.DATE | sqlite.TIME):
+        return OWN_TYPE
+    if type(kind) is getattr(sqlite, "JSONB", None):  # It is binary, unlike that for PostgreSQL.
+        return "JSONB"
+    for it in (sa.Interval, sa.DateTime, sa.Uuid):
+        if isinstance(kind, it):
+            return it.__name__
+    if not isinstance(kind, sa.TypeDecorator):
+        return None
+    if any(getattr(type(kind), it) is not getattr(sa.TypeDecorator, it) for it in _CONVERTERS):
+        return OWN_TYPE
+    return _mark(kind.impl_instance, dialect)
+
+
+def is_same_type(old: Column, new: Column) -> bool:
+    """Compares only the names, of which some are written in another way today."""
+    was, now = (_BETTER_TYPES.get(it.type.upper(), it.type).upper().split() for it in (old, new))
+    return "".join(was) == "".join(now)
