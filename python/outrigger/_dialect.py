@@ -1,93 +1,35 @@
-"""The driver `sqlite+outrigger` of SQLAlchemy. It differs from pysqlite in one thing: `Numeric` is exact."""
+"""The driver `sqlite+outrigger` of SQLAlchemy. Unlike pysqlite, it computes money and times as PostgreSQL does."""
 
 from __future__ import annotations
 
-import functools
-import re
+import uuid
 from collections.abc import Callable
-from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal
 from typing import Any
 
-from sqlalchemy import cast, pool, types, util
-from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDialect, SQLiteTypeCompiler
-from sqlalchemy.sql import elements, functions, operators, selectable
+from sqlalchemy import CheckConstraint, pool, types, util
+from sqlalchemy.dialects.sqlite.base import SQLiteDDLCompiler, SQLiteDialect, SQLiteTypeCompiler
+from sqlalchemy.sql import elements
 
-from . import dbapi
+from . import _decimals, _times, dbapi
 from ._app import App
-from ._money import warn
+from ._compiler import Compiler
+from ._kinds import TEMPORAL, Kind, Kinds
+from ._parameters import tokens
 from ._sandbox import Sandbox
 
 # mypy: disable-error-code="no-untyped-call, no-any-return"
 
-_COMPARISONS = {operators.eq, operators.ne, operators.lt, operators.le, operators.gt, operators.ge}
-_ARITHMETIC: dict[Any, str] = {
-    operators.add: "decimal_add", operators.sub: "decimal_sub", operators.mul: "decimal_mul"}
-_DIVISIONS = {operators.truediv, operators.floordiv, operators.mod}
-_CHOICES = ("coalesce", "ifnull", "nullif", "iif", "min", "max", "sum")
+_ARITHMETIC = {"+", "-", "*", "/", "%"}
+# A bracket after these words is no call, or a call that takes the text of a decimal as it is.
+_KEEP_DECIMALS = {"and", "or", "not", "in", "between", "case", "when", "then", "else", "cast", "typeof", "length"}
 
 
-def _is_exact(it: Any) -> bool:
-    """SQLAlchemy often takes the type of an expression from its first part, as in `case((free, 0), else_=price)`."""
-    parts: Any = ()
-    if isinstance(it, elements.Case):
-        parts = [it.else_, *(value for _, value in it.whens)]
-    elif isinstance(it, functions.Function) and it.name.lower() in _CHOICES:
-        parts = [*it.clauses][it.name.lower() == "iif":]
-    elif isinstance(it, (elements.Grouping, elements.Label, elements.Over)):
-        parts = [it.element]
-    elif getattr(it, "operator", None) in _ARITHMETIC and not isinstance(it.type, (types.Float, types.String)):
-        parts = it.clauses if isinstance(it, elements.ExpressionClauseList) else [it.left, it.right]
-    return _is_numeric(getattr(it, "type", None)) or any(map(_is_exact, parts))
-
-
-def _is_numeric(kind: Any) -> bool:
-    while isinstance(kind, types.TypeDecorator):
-        kind = kind.impl_instance
-    return isinstance(kind, types.Numeric) and not isinstance(kind, types.Float)
-
-
-def _as_decimal(sql: str) -> str:
-    """A comparison then turns a number on its other side into a text, too, and compares the values."""
-    # It may be a float, which CAST alone would give 17 digits.
-    exact = sql if re.fullmatch(r"decimal_\w+\([^()]*\)", sql) else f"decimal_add({sql}, 0)"
-    return f"(CAST({exact} AS TEXT) COLLATE decimal)"
-
-
-def _rounding(write: Any, scale: int) -> Callable[[Any], str | None]:
-    step, context = Decimal(1).scaleb(-scale), Context(MAX_PREC, ROUND_HALF_UP)
-    return lambda value: None if (text := write(value)) is None else f"{context.quantize(Decimal(text), step):f}"
-
-
-class _Numeric(types.Numeric[Any]):
-    """It rounds nothing, because it also binds a factor. A value with fewer digits than the scale is read with further zeros."""
-
+class _Uuid(types.Uuid[Any]):
     def bind_processor(self, dialect: Any) -> Callable[[Any], Any]:
-        def write(value: Any) -> str | None:
-            if value is None:
-                return None
-            number = Decimal(repr(value) if isinstance(value, float) else value)
-            if not number.is_finite() or abs(number.adjusted()) > 10_000:
-                raise dbapi.DataError(f"{number} is no finite number, or has too many digits")
-            return f"{number:f}"
-
-        return write
-
-    def literal_processor(self, dialect: Any) -> Callable[[Any], Any]:
-        write = self.bind_processor(dialect)
-        return lambda value: f"'{write(value)}'"
-
-    def result_processor(self, dialect: Any, coltype: object) -> Callable[[Any], Any]:
-        scale = self.scale if self.decimal_return_scale is None else self.decimal_return_scale
-
-        def read(value: Any) -> Any:
-            if value is None or not self.asdecimal:
-                return None if value is None else float(value)
-            if isinstance(value, float):  # From a column that another driver has created.
-                return Decimal(repr(value) if scale is None else f"{value:.{scale}f}")
-            number = Decimal(value)
-            return Decimal(f"{number:.{scale}f}") if scale and -int(number.as_tuple().exponent) < scale else number
-
-        return read
+        """PostgreSQL also takes a text, in any spelling."""
+        if not (self.as_uuid or dialect.edition):
+            return super().bind_processor(dialect)  # type: ignore[return-value]
+        return lambda value: None if value is None else (uuid.UUID(value) if isinstance(value, str) else value).hex
 
 
 class _TypeCompiler(SQLiteTypeCompiler):
@@ -97,87 +39,49 @@ class _TypeCompiler(SQLiteTypeCompiler):
 
     visit_DECIMAL = visit_NUMERIC
 
+    def visit_UUID(self, type_: Any, **kw: Any) -> str:
+        """A column of the type UUID would turn an id such as 00…1e5 into a number."""
+        return "CHAR(32)"
 
-class _Compiler(SQLiteCompiler):
-    """Each expression of the type `Numeric` is a text with the collation `decimal`."""
 
-    @util.memoized_property
-    def _bind_processors(self) -> Any:
-        """A value that is stored in a column is rounded to the scale of that column, as in PostgreSQL."""
-        found = dict(SQLiteCompiler._bind_processors.fget(self))
-        for it, name in self.bind_names.items():
-            if it._is_crud and _is_numeric(it.type) and (scale := getattr(it.type, "scale", None)) is not None:
-                found[name] = _rounding(found[name], scale)
-        return found
+class _DdlCompiler(SQLiteDDLCompiler):
+    def visit_create_table(self, create: Any, **kw: Any) -> str:
+        table, kinds = create.element, Kinds(self.dialect)
+        constraints = [*table.constraints, *(it for column in table.c for it in column.constraints)]
+        formulas = [it.sqltext for it in constraints if isinstance(it, CheckConstraint)]
+        columns = {it.name.lower(): kinds.of(it) for it in table.c}
+        for it in [*formulas, *(it.computed.sqltext for it in table.c if it.computed is not None)]:
+            if isinstance(it, elements.TextClause) and (name := _misused_column(it.text, columns)):
+                kinds.refuse(f"SQLite would take {table.name}.{name} for a float or a plain text in: {it.text}. "
+                             "Write this formula as an expression of the columns, and not as a text")
+        return super().visit_create_table(create, **kw)
 
-    def visit_binary(self, binary: Any, *more: Any, **kw: Any) -> str:
-        operator, sides = binary.operator, (binary.left, binary.right)
-        if not any(map(_is_exact, (binary, *sides))) or kw.get("override_operator"):
-            return super().visit_binary(binary, *more, **kw)
-        if operator in _ARITHMETIC and _is_exact(binary):
-            left, right = (self.process(it, **kw) for it in sides)
-            return _as_decimal(f"{_ARITHMETIC[operator]}({left}, {right})")
-        if operator in _COMPARISONS and not any(
-                _is_exact(it) and not isinstance(it, elements.BindParameter) for it in sides):
-            binary = binary._clone()
-            binary.left, binary.right = (cast(it, it.type) if _is_exact(it) else it for it in sides)
-        if operator in _DIVISIONS and any(map(_is_exact, sides)):
-            warn("SQLite divides a Numeric as a float. Divide in Python, or multiply with a Decimal")
-        sql = super().visit_binary(binary, *more, **kw)
-        return _as_decimal(sql) if _is_exact(binary) else sql
+    def visit_computed_column(self, generated: Any, **kw: Any) -> str:
+        if not isinstance(generated.sqltext, elements.TextClause):
+            compiler: Any = self.sql_compiler
+            formula = compiler.stored(generated.sqltext, generated.column.type)
+            generated = type(generated)(formula, generated.persisted)
+        return super().visit_computed_column(generated, **kw)
 
-    def visit_expression_clauselist(self, clauselist: Any, **kw: Any) -> str:
-        """Such as `a + b + c`."""
-        if not (name := _ARITHMETIC.get(clauselist.operator)) or not _is_exact(clauselist):
-            return super().visit_expression_clauselist(clauselist, **kw)
-        parts = [self.process(it, **kw) for it in clauselist.clauses]
-        return _as_decimal(functools.reduce(lambda left, right: f"{name}({left}, {right})", parts))
 
-    def _add_to_result_map(self, keyname: Any, name: Any, objects: Any, type_: Any) -> None:
-        is_mistaken = not _is_numeric(type_) and any(map(_is_exact, objects))
-        super()._add_to_result_map(keyname, name, objects, types.Numeric() if is_mistaken else type_)
-
-    def visit_neg_unary_operator(self, unary: Any, operator: Any, **kw: Any) -> str:
-        sql = self.process(unary.element, **kw)
-        return _as_decimal(f"decimal_sub(0, {sql})") if _is_exact(unary) else f"-{sql}"
-
-    def visit_cast(self, cast: Any, **kw: Any) -> str:
-        return _as_decimal(self.process(cast.clause, **kw)) if _is_exact(cast) else super().visit_cast(cast, **kw)
-
-    def visit_function(self, func: Any, *more: Any, **kw: Any) -> str:
-        is_bare, name = kw.pop("outrigger_bare", None) is func, func.name.lower()
-        if name in ("avg", "total", "round", "abs") and any(map(_is_exact, func.clauses)):
-            warn(f"SQLite computes {name}() of a Numeric as a float. Use sum() and count(), and round in Python")
-        sql = super().visit_function(func, *more, **kw)
-        if not _is_exact(func):
-            return sql
-        sql = f"decimal_{sql}" if name == "sum" else sql
-        return sql if is_bare else _as_decimal(sql)
-
-    def visit_over(self, over: Any, **kw: Any) -> str:
-        """Nothing may stand between a function and its OVER or FILTER."""
-        sql = super().visit_over(over, **{**kw, "outrigger_bare": over.element})
-        return _as_decimal(sql) if _is_exact(over) else sql
-
-    def visit_funcfilter(self, funcfilter: Any, **kw: Any) -> str:
-        sql = super().visit_funcfilter(funcfilter, **{**kw, "outrigger_bare": funcfilter.func})
-        return _as_decimal(sql) if _is_exact(funcfilter) and kw.get("outrigger_bare") is not funcfilter else sql
-
-    def visit_case(self, clause: Any, **kw: Any) -> str:
-        sql = super().visit_case(clause, **kw)
-        return _as_decimal(sql) if _is_exact(clause) else sql
-
-    def visit_grouping(self, grouping: Any, *more: Any, **kw: Any) -> str:
-        is_list = kw.pop("outrigger_list", None) is grouping
-        sql = super().visit_grouping(grouping, *more, **kw)
-        is_value = isinstance(grouping, selectable.ScalarSelect) and not is_list
-        return _as_decimal(sql) if is_value and _is_exact(grouping) else sql
-
-    def visit_in_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
-        return self._generate_generic_binary(binary, " IN ", **{**kw, "outrigger_list": binary.right})
-
-    def visit_not_in_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
-        return super().visit_not_in_op_binary(binary, operator, **{**kw, "outrigger_list": binary.right})
+def _misused_column(formula: str, columns: dict[str, Kind]) -> str | None:
+    """Returns an amount or a time that this SQL computes with, or an amount that a function takes its collation from."""
+    words, calls = ["", *(it[0].lower() for it in tokens(formula)), ""], [""]
+    plain = [it for it in words if it not in ("(", ")")]
+    at = -1  # In `plain`.
+    for before, word in zip(["", *words], words):
+        if word == "(":
+            calls.append(before if before.isidentifier() and before not in _KEEP_DECIMALS else "")
+        elif word == ")":
+            calls = calls[:-1] or [""]
+        else:
+            at += 1
+            kind, call = columns.get(name := word.strip('"`[]')), next(filter(None, reversed(calls)), "")
+            is_operand = not call and _ARITHMETIC.intersection(plain[at - 1:at + 2])
+            if kind in (Kind.DECIMAL, *TEMPORAL) and is_operand or kind is Kind.DECIMAL and call and not any(
+                    it.startswith("decimal") for it in calls):
+                return name
+    return None
 
 
 class Dialect(SQLiteDialect):
@@ -185,10 +89,17 @@ class Dialect(SQLiteDialect):
     supports_statement_cache = True
     supports_native_decimal = True
     returns_native_bytes = True
-    statement_compiler = _Compiler
+    statement_compiler = Compiler
+    ddl_compiler = _DdlCompiler
     type_compiler_cls = _TypeCompiler
-    colspecs = util.update_copy(SQLiteDialect.colspecs, {types.Numeric: _Numeric, types.Float: types.Float})
+    colspecs = util.update_copy(SQLiteDialect.colspecs, {
+        types.Numeric: _decimals.Numeric, types.Float: types.Float, types.DateTime: _times.DateTime, types.Uuid: _Uuid})
     ischema_names = util.update_copy(SQLiteDialect.ischema_names, {"DECIMAL_TEXT": types.NUMERIC})
+
+    def __init__(self, edition: int | None = None, **options: Any) -> None:
+        """The edition belongs to the dialect, because its engine keeps the compiled statements."""
+        super().__init__(**options)
+        self.edition = edition
 
     @classmethod
     def import_dbapi(cls) -> Any:

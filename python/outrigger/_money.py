@@ -14,7 +14,7 @@ from ._parameters import places, tokens
 
 _MAX_STATEMENTS, _MAX_UNTOLD = 10_000, 100
 _EXACT = {"+": "decimal_add(a, b)", "-": "decimal_sub(a, b)", "*": "decimal_mul(a, b)",
-          "/": "the division in Python"}
+          "/": "decimal_div(a, b)"}
 _seen: set[tuple[str, bool]] = set()
 _is_strict = contextvars.ContextVar("is_strict", default=False)
 untold: list[str] = []  # Warnings for the node, which logs them, and shows them in `outrigger check`.
@@ -26,12 +26,16 @@ class FloatWarning(UserWarning):
 
 @contextlib.contextmanager
 def strictness(is_strict: bool) -> Iterator[None]:
-    """It is no argument of `warn`, because SQLAlchemy compiles a statement without its transaction."""
+    """It is no argument of `warn`, because the readers of rows are shared by all programs of a process."""
     token = _is_strict.set(is_strict)
     try:
         yield
     finally:
         _is_strict.reset(token)
+
+
+def is_strict() -> bool:
+    return _is_strict.get()
 
 
 def warn(problem: str) -> None:

@@ -10,7 +10,7 @@ import builtins
 import itertools
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from datetime import date, datetime, time
+from datetime import date, datetime, time, timezone
 from typing import Any
 
 from ._errors import Refused
@@ -24,10 +24,13 @@ from ._values import from_sql
 apilevel, threadsafety, paramstyle = "2.0", 1, "qmark"
 sqlite_version_info = (3, 55, 0)  # Of the node.
 Binary, Date, Time, Timestamp = bytes, date, time, datetime
+STRING, BINARY, NUMBER, DATETIME, ROWID = str, bytes, float, datetime, int
 Row = tuple[Any, ...]
 Parameters = Sequence[Any] | Mapping[str, Any]
 
 _READS = re.compile(r"\s*(SELECT|PRAGMA|EXPLAIN)\b", re.IGNORECASE)
+_TARGET = re.compile(r'\b(?:INTO|UPDATE(?:\s+OR\s+\w+)?|DELETE\s+FROM)\s+(?:main\.)?("[^"]+"|`[^`]+`|\[[^]]+]|\w+)', re.IGNORECASE)
+_VIEWS = {"sql": "SELECT name FROM sqlite_schema WHERE type = 'view'", "values": []}
 _COMMIT = ("commit() is not allowed: a command is one transaction, which is committed when the command returns. "
            "Remove it, or write flush() to get the ids of new rows")
 _ROLLBACK = ("the connection was rolled back after a write, but a command is undone only as a whole. Raise Refused, "
@@ -52,6 +55,19 @@ class DataError(DatabaseError, InvalidValue):
     """A client gets `InvalidValue`."""
 
 
+def DateFromTicks(ticks: float) -> date:
+    return TimestampFromTicks(ticks).date()
+
+
+def TimeFromTicks(ticks: float) -> time:
+    return TimestampFromTicks(ticks).time()
+
+
+def TimestampFromTicks(ticks: float) -> datetime:
+    """In UTC, because the nodes may have different zones."""
+    return datetime.fromtimestamp(ticks, timezone.utc)
+
+
 def connect(tables: Reader) -> Connection:
     """Returns a connection for the command or query that has got `tables`."""
     return Connection(tables)
@@ -60,6 +76,7 @@ def connect(tables: Reader) -> Connection:
 class Connection:
     def __init__(self, tables: Reader) -> None:
         self._tables, self._writes = tables, tables._writes
+        self._uncounted = set[str]()  # The targets of the writes that have reported no changed row.
 
     def cursor(self) -> Cursor:
         return Cursor(self._send)
@@ -72,8 +89,16 @@ class Connection:
         raise ProgrammingError(_COMMIT)
 
     def rollback(self) -> None:
-        if self._tables._writes > self._writes:
+        if not self._tables._spoiled and (self._tables._writes > self._writes or self._has_written_view()):
             self._tables._spoil(_ROLLBACK)
+
+    def _has_written_view(self) -> bool:
+        """SQLite does not count the rows that an INSTEAD OF trigger changes."""
+        try:
+            views = self._tables._answer(_VIEWS)["rows"] if self._uncounted else []
+        except (Refused, SqlError):  # The node has ended the command.
+            return True
+        return any(name.lower() in self._uncounted for (name,) in views)
 
     def close(self) -> None:
         """The command goes on, and keeps what was written."""
@@ -83,7 +108,10 @@ class Connection:
             if isinstance(parameters, Mapping):
                 statement, parameters = by_position(statement, [parameters] if parameters else [])
             values = [*map(self._tables._values.to_sql, parameters)]
-            return self._tables._request({"sql": statement, "values": values})
+            answer = self._tables._request({"sql": statement, "values": values})
+            if not answer.get("changes") and not _READS.match(statement):
+                self._uncounted.update(it.strip('"`[]').lower() for it in _TARGET.findall(statement))
+            return answer
         except (Refused, SqlError, TypeError) as error:
             kinds = {ConstraintFailed: IntegrityError, InvalidValue: DataError, TypeError: ProgrammingError}
             raise kinds.get(type(error), OperationalError)(str(error)) from None

@@ -1,4 +1,4 @@
-"""SQLAlchemy 2 and SQLModel inside a command or a query.
+"""SQLAlchemy 2 and SQLModel inside a command or a query, and for reading from outside.
 
     @app.command
     def rename(tx: Transaction, id: int, name: str) -> None:
@@ -16,17 +16,21 @@ from sqlalchemy import Engine, create_engine, event, exc, pool
 from sqlalchemy.dialects import registry
 from sqlalchemy.orm import Session
 
-from . import dbapi
+from . import _money, dbapi
+from ._app import _EDITION
+from ._client import AppClient, AsyncAppClient
 from ._errors import Refused
+from ._reading import ReadingConnection
 from ._sandbox import Sandbox
-from ._tables import NotFound, Reader, SqlError
+from ._tables import NotFound, Reader, SqlError, Transaction
 
 # pyright: reportPrivateUsage=false
 
-__all__ = ["engine", "session"]
+__all__ = ["engine", "read_only_engine", "session"]
 
 S = TypeVar("S", bound=Session)
 _URL = "sqlite+outrigger://"
+_FAILED_FLUSH = "a flush has failed, and the command has gone on. Write `with session.begin_nested():` around what may fail"
 _opening = contextvars.ContextVar[Reader]("opening")
 registry.register("sqlite.outrigger", "outrigger._dialect", "Dialect")
 
@@ -49,30 +53,70 @@ def session(tables: Reader, kind: type[Session] | None = None) -> Session:
 
 def engine(sandbox: Sandbox) -> Engine:
     """Returns an engine for the tables of a test. It may create tables, and commit."""
-    return create_engine(_URL, creator=sandbox.connect)
+    return create_engine(_URL, creator=sandbox.connect, edition=sandbox._app._edition)
+
+
+def read_only_engine(client: AppClient | AsyncAppClient | Sandbox) -> Engine:
+    """Returns an engine that sends each SELECT to the cluster as `outrigger sql` does, and refuses writes.
+
+    Each statement sees all commands that have been answered, so two statements can see different states.
+    """
+    return create_engine(_URL, creator=lambda: ReadingConnection(client), poolclass=pool.NullPool, edition=_EDITION)
 
 
 @functools.cache
-def _engine() -> Engine:
+def _engine(has_edition: bool) -> Engine:
     """All commands share it, for its cache of statements."""
     return create_engine(_URL, creator=lambda: dbapi.connect(_opening.get()), poolclass=pool.NullPool,
-                         hide_parameters=True)
+                         hide_parameters=True, edition=_EDITION if has_edition else None)
+
+
+@functools.cache
+def _with_blocks(kind: Any) -> type[Session]:
+    """Returns a subclass whose `with` block is undone by an exception, as SQLAlchemy's is."""
+    def enter(it: Any) -> Any:
+        it._outrigger_part.begin_block()
+        return it
+
+    def leave(it: Any, *failure: Any) -> None:
+        it._outrigger_part.end_block(*failure)
+
+    return type(kind.__name__, (kind,), {"__enter__": enter, "__exit__": leave, "__module__": kind.__module__})
 
 
 class _Part:
     """The session, as a command sees it."""
 
-    def __init__(self, tables: Reader, kind: type[Session]) -> None:
+    def __init__(self, tables: Reader, kind: Any) -> None:
         token = _opening.set(tables)
         try:
-            self._connection = _engine().connect()
+            self._connection = _engine(_money.is_strict()).connect()
         finally:
             _opening.reset(token)
-        self.session = kind(self._connection)
+        self._tables, self._blocks = tables, list[Any]()  # The savepoint of each open `with` block.
+        self.session = _with_blocks(kind)(self._connection)
+        vars(self.session)["_outrigger_part"] = self
         # SQLAlchemy would send SAVEPOINT only with its own next statement, after those of `tx`.
         event.listen(self.session, "after_transaction_create", lambda it, new: new.nested and it.connection())
-        # `with session(tx) as it:` would otherwise drop what is not flushed yet.
+        # `close()` would otherwise drop what is not flushed yet.
         self.session.close = self._flush_if_active  # type: ignore[method-assign]
+
+    def begin_block(self) -> None:
+        can_undo = isinstance(self._tables, Transaction) and not self.session._flushing
+        self._blocks.append(self.session.begin_nested() if can_undo else None)
+
+    def end_block(self, kind: Any = None, *_: Any) -> None:
+        block = self._blocks.pop() if self._blocks else None
+        if block is None or block.session.get_nested_transaction() is not block:
+            if kind is None:
+                self._flush_if_active()
+        elif kind is None:
+            if not block.is_active:
+                self._tables._spoil(_FAILED_FLUSH)
+            with block:  # It flushes and releases the savepoint, or else undoes it.
+                pass
+        else:
+            block.rollback()
 
     def _flush_if_active(self) -> None:
         if self.session.is_active:
@@ -80,12 +124,13 @@ class _Part:
 
     def flush(self) -> None:
         if not self.session.is_active:
-            raise SqlError("a flush has failed, and the command has gone on. "
-                           "Write `with session.begin_nested():` around what may fail")
+            raise SqlError(_FAILED_FLUSH)
         if not self.session._flushing:  # An event of the session may use `tx`.
             self.session.flush()
 
     def finish(self) -> None:
+        while self._blocks:  # A generator may still be in its block.
+            self.end_block()
         if self.session.in_nested_transaction():
             raise SqlError("a savepoint of the session was never released. Write `with session.begin_nested():`")
         self.flush()
@@ -103,5 +148,6 @@ class _Part:
             Session.close(self.session)
 
     def close(self) -> None:
+        self._tables._spoil("the command has ended")  # So the rollback of its connection asks the node nothing.
         self.reset()
         self._connection.close()

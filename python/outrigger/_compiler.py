@@ -1,0 +1,399 @@
+"""Compiles statements so that they give what PostgreSQL gives, and refuses what it cannot.
+
+`_kinds` says what each expression is. `_decimals` and `_times` say what to compile in its place.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Any
+
+from sqlalchemy import select, types, util
+from sqlalchemy.dialects.sqlite.base import SQLiteCompiler
+from sqlalchemy.sql import elements, operators, selectable
+
+from ._decimals import Decimals, collated, decimal, has_collation, rounding
+from ._kinds import (
+    DATED,
+    TEMPORAL,
+    TIMES,
+    Call,
+    Kind,
+    Kinds,
+    Sql,
+    bare,
+    choices,
+    is_bind,
+    is_null,
+    is_stored,
+    operands,
+    others,
+    selects,
+)
+from ._times import Times, name_of, padded
+
+# mypy: disable-error-code="no-untyped-call, no-any-return"
+
+_COMPARISONS = {
+    *(operators.eq, operators.ne, operators.lt, operators.le, operators.gt, operators.ge),
+    *(operators.between_op, operators.not_between_op, operators.in_op, operators.not_in_op),
+    *(operators.is_distinct_from, operators.is_not_distinct_from),
+}
+_NUMBERS = (Kind.DECIMAL, Kind.INTEGER, Kind.FLOAT, Kind.BOOLEAN)
+_OF_JSON = (operators.json_getitem_op, operators.json_path_getitem_op)
+_RESULT_TYPES: dict[Kind, Any] = {
+    Kind.DECIMAL: types.Numeric(),
+    Kind.DATE: types.Date(),
+    Kind.TIME: types.DateTime(),
+    Kind.ZONED: types.DateTime(timezone=True),
+    Kind.INTERVAL: types.Interval(),
+    Kind.UUID: types.Uuid(),
+    Kind.BOOLEAN: types.Boolean(),
+}
+_WITH_DASHES = " || '-' || ".join(
+    f"substr({{0}}, {place})" for place in ("1, 8", "9, 4", "13, 4", "17, 4", "21")
+)
+_JSON_AS_TEXT = (
+    "CASE WHEN json_type({0}, {1}) IN ('true', 'false', 'real') THEN {0} -> {1} "
+    "ELSE CAST(json_extract({0}, {1}) AS TEXT) END"
+)
+_RANGE_WITH_OFFSET = re.compile(r"RANGE BETWEEN .*(?<!UNBOUNDED) (PRECEDING|FOLLOWING)")
+
+
+def _in_its_own_order(visit: Callable[..., str]) -> Any:
+    """SQLite would compare `CASE WHEN price - 1 > 0 THEN name END` with the collation `decimal`."""
+
+    @functools.wraps(visit)
+    def visit_with_collation(self: Compiler, it: Any, *more: Any, **kw: Any) -> str:
+        has_bounds = getattr(it, "operator", None) is operators.and_  # Of a BETWEEN.
+        is_part = kw.pop("outrigger_part", None) is it or kw.get("asfrom") or has_bounds
+        if isinstance(it, (elements.Over, elements.FunctionFilter)):
+            # Nothing may stand between a function and its FILTER or its OVER.
+            kw["outrigger_part"] = it.element if isinstance(it, elements.Over) else it.func
+            is_part = is_part or not Call(it).name
+        sql = visit(self, it, *more, **kw)
+        if is_part or not has_collation(sql) or self.kinds.of(it) in _NUMBERS or _names_order(it):
+            return sql
+        return f"(({sql}) COLLATE BINARY)"
+
+    return visit_with_collation
+
+
+def _names_order(it: Any) -> bool:
+    """Whether the author has asked for a collation, or has called a decimal function."""
+    is_named = getattr(it, "operator", None) is operators.collate
+    return is_named or Call(it).name.startswith("decimal") or any(map(_names_order, choices(it)))
+
+
+class Compiler(SQLiteCompiler):
+    def __init__(self, dialect: Any, statement: Any, *more: Any, **kw: Any) -> None:
+        self.kinds = Kinds(dialect)
+        self._decimals, self._times = Decimals(self.kinds), Times(self.kinds)
+        self._is_for_schema = statement is None
+        super().__init__(dialect, statement, *more, **kw)
+
+    def visit_outrigger_sql(self, it: Sql, **kw: Any) -> str:
+        kw["within_aggregate_function"] = True  # A part may begin with DISTINCT.
+        kw.pop("add_to_result_map", None)
+        return it.write(*(self.process(part, **kw) for part in it.parts))
+
+    def _finished(self, it: Any, sql: str) -> str:
+        """Gives SQL that SQLAlchemy has written the form of its kind."""
+        if self.kinds.of(it) is Kind.DECIMAL:
+            return collated(sql)
+        return padded(sql) if self._times.mixes_dates(it) else sql
+
+    # Operators
+
+    @_in_its_own_order
+    def visit_binary(self, binary: Any, *more: Any, **kw: Any) -> str:
+        if kw.get("override_operator"):
+            return super().visit_binary(binary, *more, **kw)
+        if isinstance(found := self._for_operator(binary), Sql):
+            return self.process(found, **kw)
+        return self._finished(binary, super().visit_binary(found, *more, **kw))
+
+    @_in_its_own_order
+    def visit_expression_clauselist(self, clauselist: Any, **kw: Any) -> str:
+        """Such as `a + b + c`."""
+        if isinstance(found := self._for_operator(clauselist), Sql):
+            return self.process(found, **kw)
+        return super().visit_expression_clauselist(found, **kw)
+
+    def _for_operator(self, it: Any) -> Any:
+        if parts := operands(it):
+            is_of_times = TEMPORAL.intersection(map(self.kinds.of, parts))
+            return (self._times if is_of_times else self._decimals).arithmetic(it)
+        if it.operator in _COMPARISONS:
+            kinds = {*map(self.kinds.of, [it.left, *others(it)])}
+            if Kind.DECIMAL in kinds:
+                return self._decimals.comparison(it)
+            # A check keeps the text that it has in existing tables, unless that text is wrong.
+            if kinds & TIMES and (Kind.DATE in kinds or not self._is_for_schema):
+                return self._times.comparison(it)
+        return self._for_json(it) if it.operator in _OF_JSON and self.kinds.has_edition else it
+
+    def _for_json(self, it: Any) -> Any:
+        """`json_extract` returns 1 for true, and NULL both for null and for a missing key."""
+        kind = self.kinds.of(it)
+        if kind is Kind.DECIMAL:
+            return self._decimals.converted(Sql("json_extract({}, {})", it.left, it.right), it.type)
+        template = {Kind.JSON: "({} -> {})", Kind.TEXT: _JSON_AS_TEXT}.get(kind)
+        return Sql(template, it.left, it.right) if template else it
+
+    @_in_its_own_order
+    def visit_neg_unary_operator(self, unary: Any, operator: Any, **kw: Any) -> str:
+        if (kind := self.kinds.of(unary)) in TEMPORAL:
+            return self.process(self._times.negated(unary.element), **kw)
+        sql = self.process(unary.element, **kw)
+        return collated(f"decimal_sub(0, {sql})") if kind is Kind.DECIMAL else f"-{sql}"
+
+    def visit_in_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
+        kw["outrigger_list"] = binary.right
+        return self._generate_generic_binary(binary, " IN ", **kw)
+
+    def visit_not_in_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
+        kw["outrigger_list"] = binary.right
+        return super().visit_not_in_op_binary(binary, operator, **kw)
+
+    # Functions
+
+    @_in_its_own_order
+    def visit_function(self, func: Any, *more: Any, **kw: Any) -> str:
+        if (found := self._for_call(func)) is not func:
+            return self.process(found, **kw)
+        return super().visit_function(func, *more, **kw)
+
+    @_in_its_own_order
+    def visit_funcfilter(self, funcfilter: Any, **kw: Any) -> str:
+        if (found := self._for_call(funcfilter)) is not funcfilter:
+            return self.process(found, **kw)
+        return super().visit_funcfilter(funcfilter, **kw)
+
+    @_in_its_own_order
+    def visit_over(self, over: Any, **kw: Any) -> str:
+        if (found := self._for_call(over)) is not over:
+            return self.process(found, **kw)
+        sql = super().visit_over(over, **kw)
+        if over.range_ is not None and _RANGE_WITH_OFFSET.search(sql.rpartition(" OVER (")[2]):
+            order = () if over.order_by is None else over.order_by
+            kinds = {self.kinds.of(getattr(it, "element", it)) for it in order}
+            if kinds & {Kind.DECIMAL, *TEMPORAL}:
+                self.kinds.refuse(
+                    "SQLite measures the RANGE of a window only on integers and floats. "
+                    "Write rows=…, or order by cast(…, Float) or cast(extract('epoch', …), Float)"
+                )
+        return sql
+
+    def _for_call(self, it: Any) -> Any:
+        if not (call := Call(it)).name:
+            return it
+        if call.name in ("greatest", "least"):
+            return self._extreme(call)
+        found = self._decimals.call(call)
+        return self._times.call(call) if found is it else found
+
+    def _extreme(self, call: Call) -> Sql:
+        """Unlike these functions of PostgreSQL, `max` and `min` give NULL for any NULL."""
+
+        def write(*parts: str) -> str:
+            each = (f"coalesce({it}, {', '.join(parts)})" for it in (*parts, "NULL"))
+            values = map(collated, each) if self.kinds.of(call.whole) is Kind.DECIMAL else each
+            name = "max" if call.name == "greatest" else "min"
+            return self._finished(call.whole, f"{name}({', '.join(values)})")
+
+        return Sql(write, *call.arguments)
+
+    def visit_extract(self, extract: Any, **kw: Any) -> str:
+        if (found := self._times.extracted(extract)) is not extract:
+            return self.process(found, **kw)
+        return super().visit_extract(extract, **kw)
+
+    # Choices
+
+    @_in_its_own_order
+    def visit_case(self, clause: Any, **kw: Any) -> str:
+        return self._finished(clause, super().visit_case(clause, **kw))
+
+    def visit_grouping(self, grouping: Any, *more: Any, **kw: Any) -> str:
+        is_list = kw.pop("outrigger_list", None) is grouping
+        sql = super().visit_grouping(grouping, *more, **kw)
+        is_value = isinstance(grouping, selectable.ScalarSelect) and not is_list
+        return self._finished(grouping, sql) if is_value else sql
+
+    def visit_label(self, label: Any, *more: Any, **kw: Any) -> str:
+        """A column of a subquery or of a UNION has the collation of its expression."""
+        if isinstance(label.element, elements.BindParameter):
+            kw["outrigger_column"] = label.element
+        return super().visit_label(label, *more, **kw)
+
+    def visit_bindparam(self, bindparam: Any, *more: Any, **kw: Any) -> str:
+        is_column = kw.pop("outrigger_column", None) is bindparam
+        sql = super().visit_bindparam(bindparam, *more, **kw)
+        return self._finished(bindparam, sql) if is_column else sql
+
+    def render_literal_value(self, value: Any, type_: Any) -> str:
+        """SQLAlchemy cannot write an interval into a check or an index of SQLite."""
+        if isinstance(value, timedelta) and self.kinds.of_type(type_) is Kind.INTERVAL:
+            value, type_ = types.Interval.epoch + value, types.DateTime()
+        return super().render_literal_value(value, type_)
+
+    def visit_compound_select(self, cs: Any, *more: Any, **kw: Any) -> str:
+        for column in zip(*(it.selected_columns for it in selects(cs))):
+            # The first part gives the column its collation, so even its NULL needs a type.
+            kinds = {self.kinds.of(it) for it in column if not is_null(it)}
+            is_decimal = self.kinds.of(column[0]) is Kind.DECIMAL and len(kinds) == 1
+            if Kind.DECIMAL in kinds and not is_decimal or Kind.DATE in kinds and kinds & TIMES:
+                name = name_of(max(kinds))
+                self.kinds.refuse(
+                    f"SQLite cannot compare the values of a column that is {name} only in some "
+                    f"parts of a {cs.keyword.value}. Write cast(…, {name}) in the other parts"
+                )
+        return super().visit_compound_select(cs, *more, **kw)
+
+    def _add_to_result_map(self, keyname: Any, name: Any, objects: Any, type_: Any) -> None:
+        declared = self.kinds.of_type(type_)
+        expressions = [it for it in objects if isinstance(it, elements.ColumnElement)]
+        kind = max(map(self.kinds.of, expressions), default=declared)
+        # Without the edition, a program goes on getting a text where SQLAlchemy has no type.
+        is_known = isinstance(type_, types.NullType) and self.kinds.has_edition
+        is_mistaken = declared in (Kind.INTEGER, Kind.DECIMAL, *TEMPORAL)
+        if kind is not declared and (kind is Kind.DECIMAL or is_known or is_mistaken):
+            type_ = _RESULT_TYPES.get(kind, types.NullType() if kind is Kind.INTEGER else type_)
+        super()._add_to_result_map(keyname, name, objects, type_)
+
+    # Conversions
+
+    @_in_its_own_order
+    def visit_cast(self, cast: Any, **kw: Any) -> str:
+        found = self._converted(_typed(cast.clause, cast.type), cast.type)
+        return super().visit_cast(cast, **kw) if found is None else self.process(found, **kw)
+
+    def _converted(self, it: Any, type_: Any) -> Any:
+        """Returns None where the CAST of SQLite is right."""
+        source, target = self.kinds.of(it), self.kinds.of_type(type_)
+        if target in TEMPORAL:
+            return self._times.converted(it, target)
+        if source in TEMPORAL and target in (Kind.INTEGER, Kind.FLOAT, Kind.DECIMAL):
+            self.kinds.refuse(f"SQLite casts {name_of(source)} to its year. Write extract()")
+        if target is Kind.DECIMAL:
+            return self._decimals.converted(it, type_)
+        if target is Kind.UUID and source is not Kind.UUID:
+            return Sql("lower(replace({}, '-', ''))", it)
+        if target is Kind.BOOLEAN and source is Kind.INTEGER:
+            return Sql("(({}) <> 0)", it)
+        if target is Kind.BOOLEAN and source is Kind.TEXT:
+            self.kinds.refuse("SQLite casts the text 'true' to false. Compare the text instead")
+        if target is Kind.INTEGER and source is Kind.DECIMAL and self.kinds.has_edition:
+            return Sql("CAST({} AS INTEGER)", decimal("decimal_round({}, 0)", it))
+        return self._as_text(it, source) if target is Kind.TEXT else None
+
+    def _as_text(self, it: Any, kind: Kind) -> Any:
+        has_scale = is_stored(it) or is_bind(it) or Call(bare(it)).name == "round"
+        if kind is Kind.INTERVAL or kind is Kind.DECIMAL and not has_scale:
+            advice = "Write func.round(…, SCALE) first" if kind is Kind.DECIMAL else "Use Python"
+            self.kinds.refuse(f"this {name_of(kind)} has another text than in PostgreSQL. {advice}")
+        if not self.kinds.has_edition:
+            return None
+        if kind in TIMES:
+            return self._times.as_text(it)
+        template = {
+            Kind.DECIMAL: "(CAST({} AS TEXT) COLLATE BINARY)",  # CAST keeps a column's collation.
+            Kind.UUID: f"({_WITH_DASHES})",
+            Kind.BOOLEAN: "CASE ({}) WHEN 1 THEN 'true' WHEN 0 THEN 'false' END",
+        }.get(kind)
+        return Sql(template, it) if template else None
+
+    # What is stored gets the type of its column.
+
+    @util.memoized_property
+    def _bind_processors(self) -> Any:
+        found = dict(SQLiteCompiler._bind_processors.fget(self))
+        for it, name in self.bind_names.items():
+            if it._is_crud and self.kinds.of(it) is Kind.DECIMAL:
+                scale = self._decimals.scale(it.type)
+                found[name] = found[name] if scale is None else rounding(found[name], scale)
+        return found
+
+    def stored(self, it: Any, type_: Any) -> Any:
+        """Returns what to store in a column of this type in place of `it`."""
+        if not isinstance(it, elements.ClauseElement) or is_null(it):
+            return it
+        if isinstance(it, elements.BindParameter) and it._is_crud:
+            return it
+        value, target = _typed(it, type_), self.kinds.of_type(type_)
+        kinds = {self.kinds.of(value), target}
+        if target is Kind.DECIMAL and self.kinds.has_edition:
+            scale = self._decimals.scale(type_)
+            fits = is_stored(it) and len(kinds) == 1 and self._decimals.scale(value.type) == scale
+            return it if fits or scale is None else self._converted(value, type_)
+        is_of_dates = Kind.DATE in kinds and len(kinds) == 2 and kinds <= DATED
+        if is_of_dates or kinds == {Kind.INTEGER, Kind.DECIMAL} and self.kinds.has_edition:
+            return self._converted(value, type_)
+        return it
+
+    def _stored_all(self, statement: Any, values: Any) -> Any:
+        """`values` is a dict or a list of pairs. A key is a column, or the name of an attribute."""
+
+        def stored(key: Any, it: Any) -> Any:
+            if isinstance(key, str):
+                entity = statement.table._annotations.get("parententity")
+                key = getattr(entity, "c", {}).get(key, statement.table.c.get(key))
+            return self.stored(it, getattr(key, "type", None))
+
+        if isinstance(values, list):
+            return [(key, stored(key, it)) for key, it in values]
+        return util.immutabledict({key: stored(key, it) for key, it in values.items()})
+
+    def _with_stored(self, statement: Any) -> Any:
+        copy = statement._clone()
+        for name in "_values", "_ordered_values":
+            if values := getattr(statement, name, None):
+                setattr(copy, name, self._stored_all(statement, values))
+        return copy
+
+    def visit_update(self, update_stmt: Any, *more: Any, **kw: Any) -> str:
+        return super().visit_update(self._with_stored(update_stmt), *more, **kw)
+
+    def visit_insert(self, insert_stmt: Any, *more: Any, **kw: Any) -> str:
+        copy = self._with_stored(insert_stmt)
+        copy._multi_values = tuple(
+            [self._stored_row(copy, row) for row in rows] for rows in copy._multi_values
+        )
+        if copy.select is not None:
+            given = [*copy.select.selected_columns]
+            values = self._stored_all(copy, [*zip(copy._select_names, given)])
+            if any(new is not old for (_, new), old in zip(values, given)):
+                pairs = [*zip(copy._select_names, copy.select.subquery().c)]
+                # Without a WHERE, SQLite would take an ON CONFLICT for the ON of a join.
+                copy.select = select(*(it for _, it in self._stored_all(copy, pairs)))
+                copy.select = copy.select.where(Sql("1"))
+        return super().visit_insert(copy, *more, **kw)
+
+    def _stored_row(self, statement: Any, row: Any) -> Any:
+        pairs = [*row.items()] if isinstance(row, dict) else [*zip(statement.table.c, row)]
+        return dict(self._stored_all(statement, pairs))
+
+    def visit_on_conflict_do_update(self, on_conflict: Any, **kw: Any) -> str:
+        values, copy = on_conflict.update_values_to_set, on_conflict._clone()
+        if isinstance(values, list):  # SQLAlchemy 2.0 has plain values here.
+            values = [(key, _as_element(it)) for key, it in values]
+        copy.update_values_to_set = self._stored_all(self.stack[-1]["selectable"], values)
+        return super().visit_on_conflict_do_update(copy, **kw)
+
+
+def _as_element(it: Any) -> Any:
+    if hasattr(it, "__clause_element__"):
+        return it.__clause_element__()
+    is_plain = not isinstance(it, elements.ClauseElement)
+    return elements.BindParameter(None, it, types.NullType(), _is_crud=True) if is_plain else it
+
+
+def _typed(it: Any, type_: Any) -> Any:
+    """A parameter without a type gets this one."""
+    if isinstance(it, elements.BindParameter) and it.type._isnull and type_ is not None:
+        return it._with_binary_element_type(type_)
+    return it

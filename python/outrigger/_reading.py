@@ -1,0 +1,58 @@
+"""A DB-API connection that reads the tables of a running cluster, as `outrigger sql` does."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from . import dbapi
+from ._client import Caller
+from ._errors import Committed, Refused, Unknown
+from ._parameters import tokens
+from ._tables import Reader
+from ._types import encode
+from ._values import Values
+
+# pyright: reportPrivateUsage=false
+
+_READS = ("SELECT", "VALUES", "PRAGMA", "EXPLAIN")
+_WRITES = ("INSERT", "REPLACE", "UPDATE", "DELETE")
+_ADVICE = (
+    "this engine only reads. Move the write into a command, which gets a session from "
+    "outrigger.sqlalchemy.session(tx), and call that command with the client"
+)
+
+
+class ReadingConnection(dbapi.Connection):
+    """It holds nothing open: each statement is one request of the client."""
+
+    def __init__(self, client: Caller) -> None:
+        def ask(request: dict[str, Any]) -> Any:
+            text = f"outrigger.sql {encode(request).decode()}"
+            try:
+                return msgspec.json.decode(client._exchange(True, text, {}))
+            except (Unknown, Committed) as error:  # A read has changed nothing.
+                raise Refused(str(error)) from None
+
+        super().__init__(Reader(ask, 0, Values("sqlite")))
+
+    def commit(self) -> None: ...
+    def rollback(self) -> None: ...
+
+    def _send(self, statement: str, parameters: dbapi.Parameters) -> Any:
+        if _verb(statement) not in _READS:
+            raise dbapi.NotSupportedError(_ADVICE)
+        return super()._send(statement, parameters)
+
+
+def _verb(statement: str) -> str | None:
+    """Returns the word that says what a statement does. The node refuses a write in any case."""
+    words, depth = [it[0].upper() for it in tokens(statement)], 0
+    if words[:1] != ["WITH"]:
+        return words[0] if words else None
+    for word in words:
+        depth += (word == "(") - (word == ")")
+        if depth == 0 and word in (*_READS, *_WRITES):
+            return word
+    return None
