@@ -19,8 +19,8 @@ const TABLES: &str = "SELECT it.sql FROM sqlite_schema it JOIN pragma_table_list
 /// Arguments of `outrigger import`.
 #[derive(Args, Debug)]
 pub(crate) struct ImportRows {
-    /// A SQLite file, a dump, CSV files that are named after their tables, or a directory of those. A single - reads
-    /// standard input
+    /// A SQLite file, a dump of sqlite3 or `pg_dump`, files with CSV or JSON lines that are named after their tables, or a
+    /// directory of those. A single - reads standard input
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Try the import on a temporary copy of the tables, and change nothing
@@ -42,8 +42,15 @@ pub(crate) fn import(
     let files = files.map_err(|error| anyhow!("nothing was written: {error}"))?;
     files.notes.iter().for_each(|it| eprint_line(&format!("note: {it}")));
     let rows = files.parts().map(|it| it.1).sum();
-    let tables: Vec<_> =
-        files.parts().map(|(part, rows)| format!("  {}: {rows}", part.table)).collect();
+    // Several files, or the partitions of a dump, can fill one table.
+    let mut tables: Vec<(String, u64)> = Vec::new();
+    for (part, rows) in files.parts() {
+        match tables.iter_mut().find(|it| it.0 == part.table) {
+            Some(known) => known.1 += rows,
+            None => tables.push((part.table.clone(), rows)),
+        }
+    }
+    let tables: Vec<_> = tables.iter().map(|(table, rows)| format!("  {table}: {rows}")).collect();
     let summary = if *dry_run {
         let body = work.path().join("body");
         read_cluster(cluster, &body)?;

@@ -110,6 +110,11 @@ impl Shape {
             && !code(&self.create).any(|it| it.is(&["AUTOINCREMENT", "WITHOUT"]))
     }
 
+    /// Whether `sqlite_sequence` has the highest id that the table has given out.
+    pub(crate) fn counts_ids(&self) -> bool {
+        code(&self.create).any(|it| it.is(&["AUTOINCREMENT"]))
+    }
+
     pub(crate) fn links(&self, db: &Connection) -> Result<Vec<Link>> {
         let select = "SELECT id, \"table\", \"from\", \"to\", on_delete FROM pragma_foreign_key_list(?, 'main') ORDER BY id, seq";
         let mut links: Vec<Link> = Vec::new();

@@ -1,5 +1,8 @@
 //! Files go into empty tables, through a leader and a copy.
 
+mod of_postgres;
+mod values;
+
 use std::fs;
 use std::path::PathBuf;
 
@@ -285,7 +288,7 @@ fn bad_csv_names_its_line_and_its_cause_and_writes_nothing() {
     );
     assert_eq!(
         pair.rows(r#"SELECT price, placed, hex(scan) FROM "order lines""#),
-        r#"[["1234","2024-02-01","00FF"]]"#
+        r#"[["1234","2024-02-01 00:00:00","00FF"]]"#
     );
 }
 

@@ -4,18 +4,27 @@
 //! |---|---|
 //! | `files`, `choices` | the files of `outrigger import` and their kinds; the tables and columns that they fill |
 //! | `database`, `dump` | a file of SQLite; a dump, which first becomes such a file |
-//! | `csv`, `cells`, `text` | CSV as spreadsheets save it; its numbers and dates; its encoding |
+//! | `postgres`, `arrays` | the output of `pg_dump`; arrays of PostgreSQL as JSON |
+//! | `csv`, `cells`, `json_lines`, `text` | CSV as spreadsheets save it; its numbers and dates; JSON lines; the encoding of all |
+//! | `targets`, `times` | what a column of the program takes; the spellings of times |
 //! | `past`, `strangers` | the rows that `outrigger bring-back` takes from a past moment; those that a new row must not get |
 
+#![allow(clippy::doc_markdown, reason = "PostgreSQL and SQLAlchemy are names, and no code")]
+
+mod arrays;
 mod cells;
 mod choices;
 mod csv;
 mod database;
 mod dump;
 mod files;
+mod json_lines;
 mod past;
+mod postgres;
 mod strangers;
+mod targets;
 mod text;
+mod times;
 
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
@@ -30,6 +39,9 @@ use super::export::{ExportError, open_body};
 use crate::tables::import::rows;
 use crate::tables::sql::{Failure, MAX_VALUE_BYTES, Secret, Sql};
 use crate::tables::work::edits;
+
+const SHOWN_CHARACTERS: usize = 60;
+const MAX_ROW_BYTES: usize = MAX_VALUE_BYTES + SLICE_BYTES;
 
 /// Why rows cannot be read, or are not taken.
 #[derive(Debug, thiserror::Error)]
@@ -73,6 +85,15 @@ fn fault(place: impl fmt::Display, what: impl fmt::Display) -> SourceError {
     SourceError::Content { place: place.to_string(), what: what.to_string() }
 }
 
+fn bad_value(place: &str, value: &str, column: &str, why: &dyn fmt::Display) -> SourceError {
+    let shown: String = value.chars().take(SHOWN_CHARACTERS).collect();
+    fault(place, format!("{shown:?} in the column {column} {why}"))
+}
+
+fn too_large(place: &str) -> SourceError {
+    fault(place, format!("a row has at most {} MiB", MAX_VALUE_BYTES >> 20))
+}
+
 fn unreadable(path: &Path) -> impl Fn(io::Error) -> SourceError {
     move |error| SourceError::File(path.to_owned(), error)
 }
@@ -101,13 +122,16 @@ impl<'a, 'b> Slicer<'a, 'b> {
     }
 
     fn add(&mut self, value: ValueRef<'_>) {
-        rows::add_value(&mut self.rows, value);
+        // `end_row` refuses the row, so its further values need no memory.
+        if self.rows.len() - self.start <= MAX_ROW_BYTES {
+            rows::add_value(&mut self.rows, value);
+        }
     }
 
     /// `place` names the row in an error.
     fn end_row(&mut self, place: impl FnOnce() -> String) -> Result<(), SourceError> {
-        if self.rows.len() - self.start > MAX_VALUE_BYTES + SLICE_BYTES {
-            return Err(fault(place(), format!("a row has at most {} MiB", MAX_VALUE_BYTES >> 20)));
+        if self.rows.len() - self.start > MAX_ROW_BYTES {
+            return Err(too_large(&place()));
         }
         self.count += 1;
         if self.rows.len() >= SLICE_BYTES { self.flush() } else { Ok(()) }

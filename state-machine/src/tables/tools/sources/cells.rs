@@ -8,6 +8,10 @@ use std::borrow::Cow;
 use clap::ValueEnum;
 use rusqlite::types::ValueRef;
 
+use super::arrays::{self, json_text};
+use super::targets::{Cell, Kind, Target, Unfit, is_json};
+use super::times::{self, Moment, Times, has_zone_of_postgres};
+
 /// What stands between the whole part of a number and its fraction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum DecimalMark {
@@ -28,41 +32,26 @@ pub(super) enum DateOrder {
     Text,
 }
 
+/// What the cells of a column are, where its type leaves that open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
-    Integer,
-    Number,
-    /// A text with the collation `decimal`.
-    Decimal,
-    Date,
-    Bytes,
-    Text,
-    /// It has no type, so it would keep a number as a text.
-    Any,
-}
-
-impl Kind {
-    /// Follows the rules by which SQLite finds the affinity of a type.
-    pub(super) fn of(declared: &str, is_decimal: bool) -> Self {
-        let has = |words: &[&str]| words.iter().any(|it| declared.contains(it));
-        match () {
-            () if is_decimal => Self::Decimal,
-            () if has(&["POINT", "INTERVAL"]) => Self::Text,
-            () if has(&["INT", "BOOL"]) => Self::Integer,
-            () if has(&["CHAR", "CLOB", "TEXT"]) => Self::Text,
-            () if has(&["BLOB"]) => Self::Bytes,
-            () if has(&["DATE", "TIMESTAMP"]) => Self::Date,
-            () if has(&["REAL", "FLOA", "DOUB", "NUM", "DEC", "MONEY"]) => Self::Number,
-            () if ["", "ANY"].contains(&declared) => Self::Any,
-            () => Self::Text,
-        }
-    }
+enum Shown {
+    Nothing,
+    /// In a column of text, all cells are times.
+    Times,
+    /// And one of them has a zone as PostgreSQL writes it.
+    TimesOfPostgres,
+    /// In a column of JSON, a cell is an array of PostgreSQL with an item that can only be a text.
+    ArraysOfTexts,
+    Other,
 }
 
 /// What the cells of one column have shown.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Reading {
-    pub(super) kind: Kind,
+    pub(super) target: Target,
+    /// Whether the user has said how times are written.
+    has_chosen_times: bool,
+    shown: Shown,
     pub(super) mark: Option<DecimalMark>,
     pub(super) order: Option<DateOrder>,
     /// For a column of text: whether it has anything but dates with the day or the month first.
@@ -89,29 +78,21 @@ pub(super) enum Unclear {
     )]
     DateInText,
     #[error(
-        "is no date, or has another order than its file. Save it as YYYY-MM-DD with four digits for the year, or add --dates text to keep it"
+        "is no date, or has another order than its file. Save it as YYYY-MM-DD within the years 0001 to 9999, with a zone such as +01:00 if it has one, or add --dates text to keep it"
     )]
     NoDate,
     #[error(r"is no blob. Write \x and then two hexadecimal digits for each byte")]
     NoBytes,
-}
-
-/// A value that may borrow from its cell.
-#[derive(Debug, PartialEq)]
-pub(super) enum Cell<'a> {
-    Plain(ValueRef<'a>),
-    Text(String),
-    Bytes(bytes::Bytes),
-}
-
-impl Cell<'_> {
-    pub(super) fn value(&self) -> ValueRef<'_> {
-        match self {
-            Self::Plain(it) => *it,
-            Self::Text(it) => it.as_str().into(),
-            Self::Bytes(it) => ValueRef::Blob(it),
-        }
-    }
+    #[error(
+        "is no time of day without a zone. Save it as HH:MM:SS, or add --dates text to keep it"
+    )]
+    NoClock,
+    #[error(
+        "is an array of PostgreSQL whose items can be numbers or texts. Export the column with to_json(), or import the output of pg_dump"
+    )]
+    Array,
+    #[error(transparent)]
+    Unfit(#[from] Unfit),
 }
 
 fn are_digits(text: &str) -> bool {
@@ -188,6 +169,16 @@ fn date(cell: &str, order: DateOrder) -> Option<String> {
     Some(format!("{date}{}", time(rest)?))
 }
 
+/// Whether an array of PostgreSQL has an item that is neither a number nor a truth value.
+fn has_text_item(array: &str) -> bool {
+    let mut has_text = false;
+    let is_array = arrays::to_json(array, |item| {
+        has_text |= item.parse::<f64>().is_err() && !["t", "f"].contains(&item);
+        Some("0".to_owned())
+    });
+    is_array.is_some() && has_text
+}
+
 fn is_iso(cell: &str) -> bool {
     date_parts(cell).is_some_and(|(parts, between, rest)| {
         parts.map(str::len) == [4, 2, 2]
@@ -209,20 +200,59 @@ const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 const ORDERS: [DateOrder; 2] = [DateOrder::Dmy, DateOrder::Mdy];
 
 impl Reading {
-    pub(super) fn new(kind: Kind) -> Self {
-        Self { kind, mark: None, order: None, has_other_text: false }
+    pub(super) fn new(target: Target, has_chosen_times: bool) -> Self {
+        let shown = Shown::Nothing;
+        Self { target, has_chosen_times, shown, mark: None, order: None, has_other_text: false }
+    }
+
+    /// Whether it is a column of text whose cells get the program's spelling of times.
+    fn has_times_as_text(self) -> bool {
+        self.order != Some(DateOrder::Text)
+            && (self.shown == Shown::TimesOfPostgres
+                || self.shown == Shown::Times && self.has_chosen_times)
+    }
+
+    pub(super) fn note_on_times(self) -> Option<String> {
+        let has_times = self.target.kind == Kind::Moment && self.order != Some(DateOrder::Text);
+        (!self.has_chosen_times && (has_times || self.has_times_as_text()))
+            .then(|| self.target.note_on_times())
+    }
+
+    /// Whether `outrigger sql` would have written this cell in another way.
+    pub(super) fn is_foreign(self, cell: &str) -> bool {
+        let is_number = || !cell.starts_with('+') && cell.parse::<f64>().is_ok();
+        let kind = self.target.kind;
+        kind == Kind::Integer && ["t", "f"].contains(&cell)
+            || kind == Kind::Moment && has_zone_of_postgres(cell)
+            || !cell.starts_with('\'') && protocol::internal::needs_guard(cell) && !is_number()
+    }
+
+    fn shown_with(self, cell: &str) -> Shown {
+        match (self.target.kind, self.shown) {
+            (Kind::Text | Kind::Any, Shown::Nothing | Shown::Times | Shown::TimesOfPostgres)
+                if Moment::parse(cell).is_some_and(|it| it.has_time) =>
+            {
+                let is_proven = self.shown == Shown::TimesOfPostgres || has_zone_of_postgres(cell);
+                if is_proven { Shown::TimesOfPostgres } else { Shown::Times }
+            }
+            (Kind::Text | Kind::Any, _) => Shown::Other,
+            (Kind::Moment, Shown::Nothing) if times::interval(cell).is_none() => Shown::Other,
+            (Kind::Json, Shown::Nothing) if has_text_item(cell) => Shown::ArraysOfTexts,
+            _ => self.shown,
+        }
     }
 
     /// Looks at a cell that is not empty, before any cell is read.
     pub(super) fn learn(&mut self, cell: &str) {
         let cell = cell.trim();
-        match self.kind {
+        self.shown = self.shown_with(cell);
+        match self.target.kind {
             Kind::Integer | Kind::Number | Kind::Decimal
                 if self.mark.is_none() && !are_digits(cell) =>
             {
                 self.mark = proven(MARKS, |it| number(cell, it).is_some());
             }
-            Kind::Date if self.order.is_none() && !is_iso(cell) => {
+            Kind::Day | Kind::Moment if self.order.is_none() && !is_iso(cell) => {
                 self.order = proven(ORDERS, |it| date(cell, it).is_some());
             }
             Kind::Text | Kind::Any if !self.has_other_text => {
@@ -232,7 +262,11 @@ impl Reading {
             Kind::Integer
             | Kind::Number
             | Kind::Decimal
-            | Kind::Date
+            | Kind::Day
+            | Kind::Moment
+            | Kind::Clock
+            | Kind::Json
+            | Kind::Hex
             | Kind::Bytes
             | Kind::Text
             | Kind::Any => {}
@@ -249,21 +283,22 @@ impl Reading {
             }
             (None, [Some(point), Some(comma)])
                 if point != comma
-                    && (!has_commas || cell.contains(',') || self.kind == Kind::Integer) =>
+                    && (!has_commas || cell.contains(',') || self.target.kind == Kind::Integer) =>
             {
                 Err(Unclear::Mark)
             }
             (None, [point, comma]) => point.or(comma).ok_or(Unclear::NoNumber),
         };
-        match self.kind {
+        match self.target.kind {
             Kind::Integer | Kind::Number if let Ok(it) = trimmed.parse() => {
                 plain(ValueRef::Integer(it))
             }
             Kind::Integer
-                if let Some(it) =
-                    ["false", "true"].iter().position(|it| trimmed.eq_ignore_ascii_case(it)) =>
+                if let Some(it) = ["false", "true", "f", "t"]
+                    .iter()
+                    .position(|it| trimmed.eq_ignore_ascii_case(it)) =>
             {
-                plain(ValueRef::Integer((it == 1).into()))
+                plain(ValueRef::Integer((it % 2 == 1).into()))
             }
             Kind::Integer => {
                 let number = number()?;
@@ -285,7 +320,16 @@ impl Reading {
                 Ok(Cell::Bytes(bytes))
             }
             Kind::Bytes => Err(Unclear::NoBytes),
-            Kind::Date if self.order != Some(DateOrder::Text) => self.read_date(trimmed),
+            Kind::Day | Kind::Moment if self.order != Some(DateOrder::Text) => {
+                self.read_date(trimmed)
+            }
+            Kind::Clock if self.order != Some(DateOrder::Text) => {
+                let clock = time(trimmed).and_then(|it| times::clock(it.trim_start()));
+                Ok(Cell::Text(self.target.times.clock(clock.ok_or(Unclear::NoClock)?)))
+            }
+            Kind::Json => self.read_json(cell),
+            Kind::Hex => Ok(self.target.text(cell)?),
+            Kind::Text | Kind::Any if self.has_times_as_text() => self.read_date(trimmed),
             Kind::Text | Kind::Any
                 if !self.has_other_text && self.order != Some(DateOrder::Text) =>
             {
@@ -306,27 +350,57 @@ impl Reading {
             {
                 plain(ValueRef::Real(it))
             }
-            Kind::Date | Kind::Text | Kind::Any => {
-                plain(protocol::internal::without_guard(cell).into())
-            }
+            Kind::Day | Kind::Moment | Kind::Clock | Kind::Text | Kind::Any => plain(cell.into()),
         }
     }
 
+    fn read_json(self, cell: &str) -> Result<Cell<'_>, Unclear> {
+        match arrays::to_json(cell, |it| Some(json_text(it))) {
+            Some(json) if self.shown == Shown::ArraysOfTexts => Ok(Cell::Text(json)),
+            Some(_) if !is_json(cell) => Err(Unclear::Array),
+            Some(_) | None => Ok(self.target.json(cell)?),
+        }
+    }
+
+    /// Whether a cell is seconds since 1970, or a Julian day. A smaller number is a day as a spreadsheet counts it, and
+    /// 8 or 14 digits are a date without its signs.
+    fn is_counted_time(self, cell: &str) -> bool {
+        self.target.kind == Kind::Moment
+            && self.target.times != Times::Sqlalchemy
+            && !(are_digits(cell) && [8, 14].contains(&cell.len()))
+            && cell.parse().is_ok_and(|it: f64| it.is_finite() && !(1.0..100_000.0).contains(&it))
+    }
+
     fn read_date(self, cell: &str) -> Result<Cell<'_>, Unclear> {
-        // Seconds since 1970, or a Julian day. A smaller number is a day as a spreadsheet counts it.
-        if is_iso(cell)
-            || cell.parse().is_ok_and(|it: f64| it.is_finite() && !(1.0..100_000.0).contains(&it))
-        {
-            return Ok(Cell::Plain(cell.into()));
-        }
-        match (self.order, ORDERS.map(|it| date(cell, it))) {
-            (Some(order), [dmy, mdy]) => {
-                if order == DateOrder::Dmy { dmy } else { mdy }.ok_or(Unclear::NoDate)
+        let Target { kind, times, .. } = self.target;
+        if let Some(moment) = Moment::parse(cell) {
+            // With six digits, it comes from a program, which knows its spelling better than the schema does.
+            if kind == Kind::Moment
+                && !self.has_chosen_times
+                && Times::Rfc3339.moment(moment) == cell
+            {
+                return Ok(Cell::Plain(cell.into()));
             }
-            (None, [Some(dmy), Some(mdy)]) if dmy != mdy => Err(Unclear::Order),
-            (None, [dmy, mdy]) => dmy.or(mdy).ok_or(Unclear::NoDate),
+            return Ok(self.target.moment(moment)?);
+        } else if self.is_counted_time(cell) {
+            return Ok(Cell::Plain(cell.into()));
+        } else if (kind, times, self.shown) == (Kind::Moment, Times::Sqlalchemy, Shown::Nothing)
+            && let Some(moment) = times::interval(cell).and_then(Moment::after_epoch)
+        {
+            return Ok(self.target.moment(moment)?);
         }
-        .map(Cell::Text)
+        let text = match (self.order, ORDERS.map(|it| date(cell, it))) {
+            (Some(order), [dmy, mdy]) => {
+                if order == DateOrder::Dmy {
+                    dmy
+                } else {
+                    mdy
+                }
+            }
+            (None, [Some(dmy), Some(mdy)]) if dmy != mdy => return Err(Unclear::Order),
+            (None, [dmy, mdy]) => dmy.or(mdy),
+        };
+        Ok(self.target.moment(text.as_deref().and_then(Moment::parse).ok_or(Unclear::NoDate)?)?)
     }
 }
 
@@ -336,7 +410,8 @@ mod tests {
 
     /// Reads the first of the cells of a column, in a file with semicolons.
     fn first(kind: Kind, cells: &[&str]) -> Result<rusqlite::types::Value, Unclear> {
-        let mut reading = Reading::new(kind);
+        let mut reading =
+            Reading::new(Target { kind, times: Times::Sqlite, prefers_numbers: false }, false);
         for cell in cells {
             reading.learn(cell);
         }
@@ -367,6 +442,8 @@ mod tests {
         for (cell, expected) in [
             ("5.0", Ok(5)),
             (" TRUE ", Ok(1)),
+            ("t", Ok(1)),
+            ("f", Ok(0)),
             ("1,234,567", Ok(1_234_567)),
             ("1.23457E+11", Err(Unclear::NoInteger)),
             ("9223372036854775808", Err(Unclear::NoInteger)),
@@ -378,22 +455,37 @@ mod tests {
     #[test]
     fn date_is_read_as_its_column_proves_and_never_guessed() {
         for (cells, expected) in [
-            (&["2024-02-01T10:00:00+01:00"][..], Ok("2024-02-01T10:00:00+01:00")),
-            (&["1.2.2024"], Ok("2024-02-01")),
+            (&["2024-02-01T10:00:00+01:00"][..], Ok("2024-02-01 09:00:00")),
+            (&["2024-02-01 10:00:00.000000Z"], Ok("2024-02-01 10:00:00.000000Z")),
+            (&["2024-02-01 10:00"], Ok("2024-02-01 10:00:00")),
+            (&["1706781600"], Ok("1706781600")),
+            (&["20241231"], Err(Unclear::NoDate)),
+            (&["2024-31-12"], Err(Unclear::NoDate)),
+            (&["0000-00-00"], Err(Unclear::NoDate)),
+            (&["infinity"], Err(Unclear::NoDate)),
+            (&["1.2.2024"], Ok("2024-02-01 00:00:00")),
             (&["2024/2/1 9:05"], Ok("2024-02-01 09:05:00")),
             (&["1/2/2024 12:05:07 AM", "1/13/2024"], Ok("2024-01-02 00:05:07")),
-            (&["1/2/2024", "13/1/2024"], Ok("2024-02-01")),
+            (&["1/2/2024", "13/1/2024"], Ok("2024-02-01 00:00:00")),
             (&["1/2/2024", "1/1/2024"], Err(Unclear::Order)),
             (&["31.02.2024"], Err(Unclear::NoDate)),
             (&["13/1/24"], Err(Unclear::NoDate)),
             (&["45293"], Err(Unclear::NoDate)),
         ] {
             assert_eq!(
-                first(Kind::Date, cells),
+                first(Kind::Moment, cells),
                 expected.map(|it| it.to_owned().into()),
                 "{cells:?}"
             );
         }
+        for (cell, expected) in [
+            ("2024-02-01 10:00:00+05:30", "2024-02-01 04:30:00"),
+            ("2024-02-01 10:00:00+01:00", "2024-02-01 10:00:00+01:00"),
+        ] {
+            assert_eq!(first(Kind::Text, &[cell]), Ok(expected.to_owned().into()));
+        }
+        assert_eq!(first(Kind::Day, &["1.2.2024 0:00"]), Ok("2024-02-01".to_owned().into()));
+        assert_eq!(first(Kind::Day, &["1.2.2024 9:00"]), Err(Unfit::TimeOfDay.into()));
         assert_eq!(first(Kind::Text, &["13.1.2024"]), Err(Unclear::DateInText));
         assert_eq!(first(Kind::Text, &["13.1.2024", "soon"]), Ok("13.1.2024".to_owned().into()));
     }

@@ -3,17 +3,41 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use rusqlite::Connection;
 
 use super::SourceError;
 use super::cells::{DateOrder, DecimalMark};
+use super::times::Times;
 use crate::tables::import::shape::{self, Column, Shape, position};
+
+/// Other tools list their migrations there.
+const OF_TOOLS: [&str; 10] = [
+    "__diesel_schema_migrations",
+    "__drizzle_migrations",
+    "_litestream_lock",
+    "_litestream_seq",
+    "_prisma_migrations",
+    "_sqlx_migrations",
+    "alembic_version",
+    "flyway_schema_history",
+    "goose_db_version",
+    "schema_migrations",
+];
+
+/// What becomes of the apostrophe in a cell such as `'=1+1`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Apostrophes {
+    /// It belongs to the text
+    Keep,
+    /// `outrigger sql` has added it
+    Remove,
+}
 
 /// The flags of `outrigger import` that say how its files are read.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Choices {
-    /// The table that CSV fills [default: the name of the file]. Of a SQLite file or a dump, only this table
+    /// The table that CSV or JSON lines fill [default: the name of the file]. Of a SQLite file or a dump, only this table
     #[arg(long, value_name = "NAME")]
     pub(super) table: Option<String>,
     /// Tables or columns of the files to leave out, such as sessions,orders.note
@@ -25,6 +49,12 @@ pub struct Choices {
     /// For CSV: how to read a date such as 01/02/2024 [default: as the cells prove]
     #[arg(long, value_name = "ORDER")]
     pub(super) dates: Option<DateOrder>,
+    /// How the program writes its times [default: sqlalchemy in tables that SQLAlchemy has generated, otherwise sqlite]
+    #[arg(long, value_name = "SPELLING")]
+    pub(super) times: Option<Times>,
+    /// For CSV: what becomes of the apostrophe in '=1+1 [default: remove, unless the cells prove that another tool wrote them]
+    #[arg(long, value_name = "WHAT")]
+    pub(super) apostrophes: Option<Apostrophes>,
     /// For CSV: the cell that means NULL. An empty cell is then an empty text [default: an empty cell]
     #[arg(long, value_name = "WORD")]
     pub(super) null: Option<String>,
@@ -51,6 +81,22 @@ pub(super) fn find_table(schema: &Connection, name: &str) -> rusqlite::Result<Op
     let all = shape::names(schema)?;
     let found = position(&all, name).or_else(|| all.iter().position(|it| is_same_name(it, name)));
     found.map_or(Ok(None), |at| Shape::of(schema, &all[at]))
+}
+
+/// For a table of a database that the program lacks. Fails if rows would be lost.
+pub(super) fn lacks_table(
+    name: &str,
+    has_rows: bool,
+    notes: &mut Vec<String>,
+) -> Result<(), SourceError> {
+    if has_rows && !OF_TOOLS.contains(&name) {
+        return Err(SourceError::Refused(format!(
+            "the program has no table {name}. Add it by a migration, or leave it out with --without {name}"
+        )));
+    }
+    let note = format!("{name} is left out, because the program has no such table");
+    notes.extend((notes.last() != Some(&note)).then_some(note));
+    Ok(())
 }
 
 impl Choices {

@@ -6,22 +6,23 @@ use std::io::BufRead;
 
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 use protocol::internal::edits::Part;
+use protocol::internal::without_guard;
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 
-use super::cells::{Kind, Reading};
-use super::choices::{Choices, is_same_name};
+use super::cells::Reading;
+use super::choices::{Apostrophes, Choices, is_same_name};
+use super::targets::{Kind, Target};
 use super::text::Text;
-use super::{Slicer, SourceError, fault, unreadable};
+use super::{Slicer, SourceError, bad_value, fault, unreadable};
 use crate::tables::import::shape::Shape;
-use crate::tables::sql::{MAX_VALUE_BYTES, quoted};
+use crate::tables::sql::MAX_VALUE_BYTES;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The header is among the first so many rows.
 const TITLE_ROWS: usize = 50;
 /// A blob has two digits for each byte.
 const MAX_RECORD_BYTES: usize = 3 * MAX_VALUE_BYTES;
-const SHOWN_CHARACTERS: usize = 60;
 
 /// One row of a file.
 #[derive(Default)]
@@ -30,9 +31,16 @@ struct Record {
     /// The end of each cell in the text, and whether the cell was in quotes.
     cells: Vec<(usize, bool)>,
     line: u64,
+    /// Whether a cell goes on after its closing quote. The library would drop the quotes, and keep the rest.
+    has_stray_quote: bool,
 }
 
 impl Record {
+    /// Spreadsheets save such rows. A single `""` is the only way to write a row of one empty cell.
+    fn is_blank(&self) -> bool {
+        self.text.trim().is_empty() && self.cells != [(0, true)]
+    }
+
     fn cells(&self) -> impl Iterator<Item = (&str, bool)> {
         let mut start = 0;
         self.cells.iter().map(move |(end, is_quoted)| {
@@ -50,7 +58,7 @@ struct Records<'a, R> {
     source: &'a Text,
     text: R,
     reader: Reader,
-    is_padded: bool,
+    separator: Separator,
     line: u64,
     /// The last byte that was read.
     last: u8,
@@ -66,21 +74,14 @@ struct Separator {
 
 fn records(source: &Text, separator: Separator) -> Result<Records<'_, impl BufRead>, SourceError> {
     let reader = ReaderBuilder::new().delimiter(separator.byte).build();
-    Ok(Records {
-        source,
-        text: source.read()?,
-        reader,
-        is_padded: separator.is_padded,
-        line: 1,
-        last: b'\n',
-    })
+    Ok(Records { source, text: source.read()?, reader, separator, line: 1, last: b'\n' })
 }
 
 impl<R: BufRead> Records<'_, R> {
     /// Reads the next row that has a cell with more than white space.
     fn next(&mut self, record: &mut Record) -> Result<bool, SourceError> {
         while self.read(record)? {
-            if !record.text.trim().is_empty() || record.cells == [(0, true)] {
+            if !record.is_blank() {
                 return Ok(true);
             }
         }
@@ -91,11 +92,12 @@ impl<R: BufRead> Records<'_, R> {
         let (mut text, mut piece) = (std::mem::take(&mut record.text).into_bytes(), [0; 1024]);
         text.clear();
         record.cells.clear();
+        record.has_stray_quote = false;
         // Of the present cell: its first byte, and the number of its quotes.
         let (mut first, mut quotes) = (None, 0_usize);
         loop {
             let input = self.text.fill_buf().map_err(unreadable(&self.source.path))?;
-            if self.is_padded
+            if self.separator.is_padded
                 && first.is_none()
                 && !record.cells.is_empty()
                 && input.starts_with(b" ")
@@ -109,6 +111,10 @@ impl<R: BufRead> Records<'_, R> {
                     first = Some(byte);
                     record.line = if record.cells.is_empty() { self.line } else { record.line };
                 }
+                record.has_stray_quote |= first == Some(b'"')
+                    && quotes % 2 == 0
+                    && byte != self.separator.byte
+                    && !b"\" \r\n".contains(&byte);
                 quotes += usize::from(byte == b'"');
                 self.line += u64::from(byte == b'\r' || byte == b'\n' && self.last != b'\r');
                 self.last = byte;
@@ -119,7 +125,7 @@ impl<R: BufRead> Records<'_, R> {
             let what = match outcome {
                 ReadFieldResult::End => return Ok(false),
                 _ if text.len() + record.cells.len() > MAX_RECORD_BYTES => {
-                    "this row is too long. A quote may be missing"
+                    "this row is too long: a row has at most 8 MiB. A quote may be missing"
                 }
                 ReadFieldResult::InputEmpty | ReadFieldResult::OutputFull => continue,
                 ReadFieldResult::Field { .. } if is_quoted && quotes % 2 == 1 => {
@@ -151,6 +157,7 @@ enum Use {
         name: String,
         reading: Reading,
         is_required: bool,
+        is_key: bool,
     },
     LeftOut,
     /// The header has no name there, so the cells must be empty.
@@ -165,6 +172,7 @@ pub(super) struct Csv {
     is_all_quoted: bool,
     uses: Vec<Use>,
     null: Option<String>,
+    apostrophes: Apostrophes,
     pub(super) part: Part,
     pub(super) rows: u64,
 }
@@ -205,21 +213,6 @@ fn find_header(text: &Text, table: &Shape) -> Result<(Separator, usize, Record),
     Ok((separator, rows, header))
 }
 
-fn is_decimal(schema: &Connection, table: &Shape, column: &str) -> rusqlite::Result<bool> {
-    if table.is_search {
-        return Ok(false);
-    }
-    // Only an index tells the collation of a column.
-    schema.execute(
-        &format!("CREATE INDEX outrigger_probe ON {} ({})", quoted(&table.name), quoted(column)),
-        [],
-    )?;
-    let select =
-        "SELECT coll LIKE 'decimal' FROM pragma_index_xinfo('outrigger_probe') WHERE seqno = 0";
-    let is_decimal = schema.query_one(select, [], |row| row.get(0));
-    schema.execute_batch("DROP INDEX outrigger_probe").and(is_decimal)
-}
-
 impl Csv {
     pub(super) fn open(
         text: Text,
@@ -230,7 +223,7 @@ impl Csv {
         let (separator, head_rows, header) = find_header(&text, table)?;
         let (mut uses, mut columns) = (Vec::new(), Vec::new());
         for (cell, _) in header.cells() {
-            let cell = protocol::internal::without_guard(cell.trim());
+            let cell = without_guard(cell.trim());
             let refuse = |what: String| fault(text.line(header.line), what);
             uses.push(if cell.is_empty() {
                 Use::Unnamed
@@ -244,11 +237,13 @@ impl Csv {
                     )));
                 }
                 columns.push(column.name.clone());
-                let reading = Reading::new(Kind::of(
-                    &column.declared,
-                    is_decimal(schema, table, &column.name)?,
-                ));
-                Use::Column { name: column.name.clone(), reading, is_required: column.is_required }
+                let target = Target::of((schema, table), column, choices.times)?;
+                Use::Column {
+                    name: column.name.clone(),
+                    reading: Reading::new(target, choices.times.is_some()),
+                    is_required: column.is_required,
+                    is_key: table.key.contains(&column.name),
+                }
             } else {
                 Use::LeftOut
             });
@@ -266,8 +261,37 @@ impl Csv {
             ..Part::default()
         };
         let (is_all_quoted, null) = (header.is_all_quoted(), choices.null.clone());
-        let mut csv = Self { text, separator, head_rows, is_all_quoted, uses, null, part, rows: 0 };
+        let apostrophes = Apostrophes::Remove;
+        let mut csv = Self {
+            text,
+            separator,
+            head_rows,
+            is_all_quoted,
+            uses,
+            null,
+            apostrophes,
+            part,
+            rows: 0,
+        };
         csv.learn(choices, notes).map(|()| csv)
+    }
+
+    /// Whether a row without any text is a row of the table. That needs a file as databases write it, with commas and
+    /// without the CR of spreadsheets, and a table that can have such a row.
+    fn is_row(&self, blank: &Record, last_byte: u8) -> bool {
+        let can_be = |(it, (cell, is_quoted)): (&Use, (&str, bool))| match it {
+            Use::Column { reading, is_required, is_key, .. } => {
+                let is_text = matches!(reading.target.kind, Kind::Text | Kind::Any);
+                is_text && (is_quoted || !cell.is_empty())
+                    || cell.is_empty() && !is_required && !is_key
+            }
+            Use::LeftOut => true,
+            Use::Unnamed => false,
+        };
+        (self.separator.byte, last_byte, self.head_rows) == (b',', b'\n', 1)
+            && !self.is_all_quoted
+            && blank.cells.len() == self.uses.len()
+            && self.uses.iter().zip(blank.cells()).all(can_be)
     }
 
     /// Calls `each` for the rows below the header. Returns whether the file ends with a line break.
@@ -279,9 +303,14 @@ impl Csv {
         (0..self.head_rows).try_for_each(|_| records.next(&mut record).map(drop))?;
         let named =
             self.uses.iter().rposition(|it| !matches!(it, Use::Unnamed)).map_or(0, |at| at + 1);
-        while records.next(&mut record)? {
+        while records.read(&mut record)? {
+            if record.is_blank() && !self.is_row(&record, records.last) {
+                continue;
+            }
             let is_unnamed = |at| matches!(self.uses.get(at), None | Some(Use::Unnamed));
-            let what = if record.cells.len() < named {
+            let what = if record.has_stray_quote {
+                "a cell goes on after its closing quote. Put the whole cell in quotes, and write each quote within it twice, without a backslash".to_owned()
+            } else if record.cells.len() < named {
                 format!(
                     "the row has {} of {named} cells. The file may be cut, or this line is no row",
                     record.cells.len()
@@ -308,15 +337,20 @@ impl Csv {
         let of =
             |it: &Use| if let Use::Column { reading, .. } = it { Some(*reading) } else { None };
         let (mut readings, mut rows): (Vec<_>, _) = (self.uses.iter().map(of).collect(), 0);
+        let (mut is_foreign, mut first_guard, mut first_blank) = (false, None, None);
         let is_ended = self.read(|record| {
             for (reading, (cell, _)) in readings.iter_mut().zip(record.cells()) {
                 if let Some(reading) = reading
                     .as_mut()
                     .filter(|_| !cell.trim().is_empty() && self.null.as_deref() != Some(cell))
                 {
-                    reading.learn(cell);
+                    reading.learn(without_guard(cell));
+                    is_foreign |= reading.is_foreign(cell);
+                    first_guard =
+                        first_guard.or((without_guard(cell) != cell).then_some(record.line));
                 }
             }
+            first_blank = first_blank.or(record.is_blank().then_some(record.line));
             rows += 1;
             Ok(())
         })?;
@@ -326,14 +360,27 @@ impl Csv {
                 self.text.name
             ));
         }
+        notes.extend(first_blank.map(|line| {
+            format!("{}: a line of empty cells is imported as a row. Delete such lines if they are no rows", self.text.line(line))
+        }));
+        let proven = is_foreign.then_some(Apostrophes::Keep);
+        match (choices.apostrophes.or(proven), first_guard) {
+            (Some(known), _) => self.apostrophes = known,
+            (None, Some(line)) => notes.push(format!(
+                "{}: a cell loses its first apostrophe, which `outrigger sql` adds before = + - and @. If another tool has written the file, add --apostrophes keep",
+                self.text.line(line)
+            )),
+            (None, None) => {}
+        }
         let mark = readings.iter().flatten().find_map(|it| it.mark);
         let order = readings.iter().flatten().find_map(|it| it.order);
         for (it, learnt) in self.uses.iter_mut().zip(readings) {
             if let (Use::Column { reading, .. }, Some(learnt)) = (it, learnt) {
                 *reading = learnt;
                 reading.mark = choices.decimal.or(learnt.mark).or(mark);
-                reading.order =
-                    choices.dates.or(learnt.order).or(order.filter(|_| learnt.kind == Kind::Date));
+                let is_date = matches!(learnt.target.kind, Kind::Day | Kind::Moment);
+                reading.order = choices.dates.or(learnt.order).or(order.filter(|_| is_date));
+                notes.extend(reading.note_on_times());
             }
         }
         self.rows = rows;
@@ -347,8 +394,8 @@ impl Csv {
                 !(self.is_all_quoted && record.is_all_quoted()) && record.cells.len() > 1;
             slicer.begin_row(record.line);
             for (it, (cell, is_quoted)) in self.uses.iter().zip(record.cells()) {
-                let Use::Column { name, reading, is_required } = it else { continue };
-                let is_text = matches!(reading.kind, Kind::Text | Kind::Any);
+                let Use::Column { name, reading, is_required, .. } = it else { continue };
+                let is_text = matches!(reading.target.kind, Kind::Text | Kind::Hex | Kind::Any);
                 if self.null.as_deref() == Some(cell) {
                     slicer.add(ValueRef::Null);
                 } else if cell.trim().is_empty() {
@@ -358,13 +405,9 @@ impl Csv {
                         || is_quoted && quotes_tell;
                     slicer.add(if is_text && keeps { cell.into() } else { ValueRef::Null });
                 } else {
-                    let unclear = |why| {
-                        let shown: String = cell.chars().take(SHOWN_CHARACTERS).collect();
-                        fault(
-                            self.text.line(record.line),
-                            format!("{shown:?} in the column {name} {why}"),
-                        )
-                    };
+                    let is_kept = self.apostrophes == Apostrophes::Keep && is_text;
+                    let cell = if is_kept { cell } else { without_guard(cell) };
+                    let unclear = |why| bad_value(&self.text.line(record.line), cell, name, &why);
                     slicer.add(
                         reading.read(cell, self.separator.byte == b',').map_err(unclear)?.value(),
                     );

@@ -3,26 +3,19 @@
 use std::path::Path;
 
 use protocol::internal::edits::Part;
-use rusqlite::{Connection, OpenFlags, OptionalExtension};
+use rusqlite::limits::Limit;
+use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension};
 
-use super::choices::{Choices, find_table};
-use super::{Slicer, SourceError, fault};
+use super::choices::{Choices, find_table, lacks_table};
+use super::{MAX_ROW_BYTES, Slicer, SourceError, fault, too_large};
 use crate::tables::import::shape::{self, ROWID, Shape, listed};
 use crate::tables::sql::{Content, content_of, functions, has_word, is_damage, quoted};
 
-/// Other tools list their migrations there.
-const OF_TOOLS: [&str; 10] = [
-    "__diesel_schema_migrations",
-    "__drizzle_migrations",
-    "_litestream_lock",
-    "_litestream_seq",
-    "_prisma_migrations",
-    "_sqlx_migrations",
-    "alembic_version",
-    "flyway_schema_history",
-    "goose_db_version",
-    "schema_migrations",
-];
+/// An application can have collations of its own, as Android has `LOCALIZED`. Rows are read in their stored order, so any
+/// collation can stand in.
+pub(super) fn accept_any_collation(db: &Connection) -> rusqlite::Result<()> {
+    db.collation_needed(|db, name| db.create_collation(name, str::cmp))
+}
 
 pub(super) struct Database {
     db: Connection,
@@ -57,6 +50,9 @@ impl Database {
         let mut open = || {
             let db = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
             functions::add_pure(&db)?;
+            accept_any_collation(&db)?;
+            // So SQLite does not load a value that no row can have.
+            db.set_limit(Limit::SQLITE_LIMIT_LENGTH, MAX_ROW_BYTES.try_into().unwrap_or(i32::MAX))?;
             db.execute_batch("BEGIN")?;
             // SQLite reads the missing end of the last page as zeros.
             let page: u32 = db.pragma_query_value(None, "page_size", |row| row.get(0))?;
@@ -111,15 +107,7 @@ impl Database {
         let target = match find_table(schema, name)? {
             Some(target) if !is_index(&target.create) && (rows > 0 || counter.is_some()) => target,
             Some(_) => return Ok(()),
-            None if rows == 0 || OF_TOOLS.contains(&name) => {
-                notes.push(format!("{name} is left out, because the program has no such table"));
-                return Ok(());
-            }
-            None => {
-                return Err(SourceError::Refused(format!(
-                    "the program has no table {name}. Add it by a migration, or leave it out with --without {name}"
-                )));
-            }
+            None => return lacks_table(name, rows > 0, notes),
         };
         let (mut from, mut columns) = (Vec::new(), Vec::new());
         for name in source.column_names() {
@@ -166,7 +154,13 @@ impl Database {
             let unreadable = |error: rusqlite::Error| explain(&self.name, error.into());
             let mut select = self.db.prepare(select).map_err(unreadable)?;
             let (mut rows, mut number) = (select.query([])?, 0);
-            while let Some(row) = rows.next().map_err(unreadable)? {
+            while let Some(row) = rows.next().map_err(|error| {
+                if error.sqlite_error_code() == Some(ErrorCode::TooBig) {
+                    too_large(&format!("{} {}", part.origin, number + 1))
+                } else {
+                    unreadable(error)
+                }
+            })? {
                 number += 1;
                 slicer.begin_row(number);
                 (0..part.columns.len())

@@ -7,6 +7,7 @@ use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
 
+use super::database::accept_any_collation;
 use super::text::Text;
 use super::{SourceError, fault, unreadable};
 use crate::tables::import::shape::Shape;
@@ -36,6 +37,7 @@ pub(super) fn is_dump(text: &Text) -> Result<bool, SourceError> {
 pub(super) fn load(text: &Text, schema: &Connection, into: &Path) -> Result<(), SourceError> {
     let db = Connection::open(into)?;
     functions::add_pure(&db)?;
+    accept_any_collation(&db)?;
     // So a dump writes no other file.
     db.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
     db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, false)?;
@@ -90,7 +92,7 @@ enum Stop {
     Cut,
     #[error("the dump has a ROLLBACK, so the tool that wrote it has failed")]
     RolledBack,
-    #[error("{0}. A dump must be in the SQL of SQLite")]
+    #[error("{0}. A dump must be in the SQL of SQLite, or be the whole output of pg_dump")]
     Sqlite(String),
 }
 

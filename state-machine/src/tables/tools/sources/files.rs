@@ -1,5 +1,6 @@
-//! The files of `outrigger import`. Their content tells their kind, and the name of a CSV file tells its table.
+//! The files of `outrigger import`. Their content tells their kind, and the name of a file with CSV or JSON lines tells its table.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -11,14 +12,20 @@ use rusqlite::Connection;
 use super::choices::{Choices, find_table};
 use super::csv::Csv;
 use super::database::Database;
+use super::json_lines::JsonLines;
 use super::text::Text;
-use super::{Sink, Slicer, SourceError, dump, fault, unreadable};
+use super::{Sink, Slicer, SourceError, dump, fault, postgres, unreadable};
 use crate::tables::import::shape::{self, Shape};
 use crate::tables::sql::{Content, content_of, functions, has_word};
 
 /// A file must be unchanged for so long before its rows become visible.
 const QUIET: Duration = Duration::from_secs(1);
-const PACKED: [(&[u8], &str); 4] = [
+const NOT_PLAIN: &str =
+    "this dump is not in the plain format. Convert it: pg_restore -f - DUMP | outrigger import -";
+const OF_JSON_LINES: &[&str] = &["jsonl", "ndjson"];
+const PACKED: [(&[u8], &str); 6] = [
+    (b"PGDMP", NOT_PLAIN),
+    (b"toc.dat\0", NOT_PLAIN),
     (b"PK\x03\x04", "this is a workbook or a ZIP file. Save each sheet as CSV"),
     (b"\xd0\xcf\x11\xe0", "this is a workbook. Save each sheet as CSV"),
     (b"\x1f\x8b", "this file is compressed. Unpack it first"),
@@ -27,7 +34,30 @@ const PACKED: [(&[u8], &str); 4] = [
 
 enum Source {
     Csv(Csv),
+    JsonLines(JsonLines),
     Database(Database),
+    Postgres(postgres::Dump),
+}
+
+fn has_extension(path: &Path, all: &[&str]) -> bool {
+    path.extension().is_some_and(|it| all.iter().any(|one| it.eq_ignore_ascii_case(one)))
+}
+
+/// Returns the CSV files of a directory, or else its files with JSON lines.
+fn files_in(directory: &Path) -> Result<Vec<PathBuf>, SourceError> {
+    let all = fs::read_dir(directory).map_err(unreadable(directory))?.flatten();
+    let shown = all.filter(|it| !it.file_name().as_encoded_bytes().starts_with(b"."));
+    let mut all: Vec<_> = shown.map(|it| it.path()).collect();
+    let kinds: [&[&str]; 2] = [&["csv", "tsv"], OF_JSON_LINES];
+    match kinds.into_iter().find(|kind| all.iter().any(|it| has_extension(it, kind))) {
+        Some(kind) => all.retain(|it| has_extension(it, kind)),
+        None if directory.join("toc.dat").exists() => {
+            return Err(fault(directory.display(), NOT_PLAIN));
+        }
+        None => all.clear(),
+    }
+    all.sort();
+    Ok(all)
 }
 
 /// The length and the time of a file, and of its WAL.
@@ -74,20 +104,10 @@ impl Files {
                 files.add(path, &schema, choices, work)?;
                 continue;
             }
-            let is_csv = |it: &PathBuf| {
-                it.extension().is_some_and(|it| {
-                    it.eq_ignore_ascii_case("csv") || it.eq_ignore_ascii_case("tsv")
-                })
-            };
-            let is_hidden = |it: &PathBuf| {
-                it.file_name().is_some_and(|it| it.as_encoded_bytes().starts_with(b"."))
-            };
-            let all = fs::read_dir(path).map_err(unreadable(path))?.flatten().map(|it| it.path());
-            let mut all: Vec<_> = all.filter(|it| is_csv(it) && !is_hidden(it)).collect();
-            all.sort();
-            all.iter().try_for_each(|it| files.add(it, &schema, choices, work))?;
+            files_in(path)?.iter().try_for_each(|it| files.add(it, &schema, choices, work))?;
         }
-        let has_database = files.sources.iter().any(|it| matches!(it, Source::Database(_)));
+        let has_database =
+            files.sources.iter().any(|it| matches!(it, Source::Database(_) | Source::Postgres(_)));
         if let Some(name) = choices.unmet() {
             return Err(SourceError::Refused(format!(
                 "--without {name}: the files have no such table, and no such TABLE.COLUMN"
@@ -101,6 +121,8 @@ impl Files {
             ));
         }
         files.note_what_is_missing(&schema)?;
+        let mut said = BTreeSet::new();
+        files.notes.retain(|it| said.insert(it.clone()));
         Ok(files)
     }
 
@@ -135,14 +157,19 @@ impl Files {
             .map_err(unreadable(path))?;
         if let Some((_, what)) = PACKED.iter().find(|it| head.starts_with(it.0)) {
             return Err(fault(name, what));
+        } else if head.is_empty() && has_extension(path, OF_JSON_LINES) {
+            // JSON lines have no header, so this is a table without rows.
+            return Ok(());
         } else if head.is_empty() {
             return Err(fault(name, "it is empty"));
         } else if head != b"SQLite format 3\0" {
             let text = Text::open(&file, &name, choices.encoding.as_deref(), &mut self.notes)?;
-            if !path.extension().is_some_and(|it| it.eq_ignore_ascii_case("sql"))
-                && !dump::is_dump(&text)?
-            {
-                return self.add_csv(text, path, schema, choices);
+            if postgres::is_dump(&text)? {
+                let dump = postgres::Dump::open(text, schema, choices, &mut self.notes)?;
+                self.sources.push(Source::Postgres(dump));
+                return Ok(());
+            } else if !has_extension(path, &["sql"]) && !dump::is_dump(&text)? {
+                return self.add_table(text, path, schema, choices);
             }
             dump::load(&text, schema, &loaded)?;
             file = loaded;
@@ -157,7 +184,7 @@ impl Files {
         Ok(())
     }
 
-    fn add_csv(
+    fn add_table(
         &mut self,
         text: Text,
         path: &Path,
@@ -169,9 +196,14 @@ impl Files {
         if choices.leaves_out(name) {
             return Ok(());
         }
+        let mut first = text.lines()?;
+        first.glance()?;
+        let is_json = has_extension(path, OF_JSON_LINES) || first.line.starts_with("{\"");
+        drop(first);
         let Some(table) = find_table(schema, name)? else {
             let what = format!(
-                "this is taken for CSV, but the program has no table {name}. Add --table with one of: {}",
+                "this is taken for {}, but the program has no table {name}. Add --table with one of: {}",
+                if is_json { "JSON lines" } else { "CSV" },
                 shape::names(schema)?.join(", ")
             );
             return Err(fault(&text.name, what));
@@ -185,12 +217,19 @@ impl Files {
                 ),
             ));
         }
-        self.sources.push(Source::Csv(Csv::open(
-            text,
-            (schema, &table),
-            choices,
-            &mut self.notes,
-        )?));
+        let (target, notes) = ((schema, &table), &mut self.notes);
+        let source = if is_json {
+            Source::JsonLines(JsonLines::open(text, target, choices, notes)?)
+        } else {
+            Source::Csv(Csv::open(text, target, choices, notes)?)
+        };
+        self.sources.push(source);
+        if table.counts_ids() {
+            self.notes.push(format!(
+                "{0} counts on after its highest id, because the file has no counter. If higher ids were given out before: outrigger sql --write \"UPDATE sqlite_sequence SET seq = … WHERE name = '{0}'\"",
+                table.name
+            ));
+        }
         Ok(())
     }
 
@@ -230,6 +269,8 @@ impl Files {
     pub fn parts(&self) -> impl Iterator<Item = (&Part, u64)> {
         self.sources.iter().flat_map(|source| match source {
             Source::Csv(csv) => vec![(&csv.part, csv.rows)],
+            Source::JsonLines(it) => vec![(&it.part, it.rows)],
+            Source::Postgres(it) => it.parts().collect(),
             Source::Database(it) => {
                 it.parts.iter().map(|it| &it.0).zip(it.rows.iter().copied()).collect()
             }
@@ -249,6 +290,8 @@ impl Files {
         let mut slicer = Slicer::new(sink);
         let sent = self.sources.iter().try_for_each(|source| match source {
             Source::Csv(csv) => csv.send(&mut slicer),
+            Source::JsonLines(lines) => lines.send(&mut slicer),
+            Source::Postgres(dump) => dump.send(&mut slicer),
             Source::Database(database) => database.send(&mut slicer),
         });
         let (count, ages) = (

@@ -1,0 +1,111 @@
+//! The output of `pg_dump`. `python/test_judge_import.py` compares drawn values with a real server.
+
+use super::values::{MODEL, UUID};
+use super::*;
+
+const TABLES: &str = "CREATE TABLE orders (id INTEGER PRIMARY KEY AUTOINCREMENT, total TEXT COLLATE decimal, at TEXT, note TEXT);
+                      CREATE TABLE spent (id INTEGER PRIMARY KEY AUTOINCREMENT)";
+const SCHEMA: &str = r#"--
+-- PostgreSQL database dump
+--
+\restrict key
+SET standard_conforming_strings = on;
+CREATE DOMAIN public.cents AS numeric(9,2) NOT NULL;
+CREATE FUNCTION public.f() RETURNS void AS $_$
+INSERT INTO public.orders VALUES (8, 8, NULL, 'it''s');
+$_$;
+CREATE PROCEDURE public.p() LANGUAGE sql BEGIN ATOMIC
+ SELECT CASE WHEN true THEN E'\';' END;
+ INSERT INTO public.orders VALUES (9, 9, NULL, NULL);
+END;
+CREATE TABLE public.orders (
+    id integer NOT NULL,
+    total public.cents,
+    at timestamp(3) with time zone DEFAULT now(),
+    note text DEFAULT 'a,b'::text,
+    CONSTRAINT positive CHECK ((total > 0))
+) PARTITION BY RANGE (id);
+CREATE TABLE public.orders_1 (id integer, total public.cents, at timestamp with time zone, note text);
+ALTER TABLE ONLY public.orders ATTACH PARTITION public.orders_1 FOR VALUES FROM (1) TO (99);
+ALTER TABLE ONLY public.orders ALTER COLUMN id SET DEFAULT nextval('public."Ids"'::regclass);
+CREATE TABLE public.spent (id bigint NOT NULL);
+ALTER TABLE public.spent ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (SEQUENCE NAME public.spent_id_seq START WITH 1);
+CREATE TABLE public.alembic_version (version_num character varying(32));
+CREATE TABLE public.users (id uuid, seen timestamp without time zone, tags integer[]);
+INSERT INTO public.alembic_version VALUES ('abc');
+"#;
+const END: &str = "SELECT pg_catalog.setval('public.\"Ids\"', 50, true);\nSELECT pg_catalog.setval('public.spent_id_seq', 8, false);\n\
+                   --\n-- PostgreSQL database dump complete\n--\n\\unrestrict key\n";
+const COPY: &str = "COPY public.orders_1 (id, total, at, note) FROM stdin;\n\
+                    1\t9.10\t2024-03-02 05:00:00+05:30\ta'\\t\\\\N;\\nb\n2\t0.10\t\\N\t\n\\.\n";
+const INSERTS: &str = "INSERT INTO public.orders_1 OVERRIDING SYSTEM VALUE VALUES\n\
+                       (1, 9.10, '2024-03-02 05:00:00+05:30', 'a''\t\\N;\nb'),\n(2, 0.10, NULL, '') ON CONFLICT DO NOTHING;\n";
+
+fn dump(rows: &str) -> String {
+    format!("{SCHEMA}{rows}{END}")
+}
+
+#[test]
+fn dump_fills_the_table_of_its_partitions_and_keeps_its_sequences() {
+    let user = format!(
+        "INSERT INTO public.users (id, seen, tags) VALUES ('{UUID}', '0001-01-01 00:00:00', '{{1,NULL}}');\n"
+    );
+    for content in
+        [dump(&format!("{COPY}{user}")), dump(&format!("{user}{INSERTS}")).replace('\n', "\r\n")]
+    {
+        let mut pair = Pair::with(&format!("{TABLES}; {MODEL}"));
+        assert_eq!(pair.import(&[pair.file("dump", content)], &[]), "");
+        let orders =
+            json!([[1, "9.10", "2024-03-01 23:30:00", "a'\t\\N;\nb"], [2, "0.10", null, ""]]);
+        assert_eq!(pair.rows("SELECT * FROM orders"), orders.to_string());
+        let users = json!([[UUID.replace('-', ""), "0001-01-01 00:00:00.000000", "[1,null]"]]);
+        assert_eq!(pair.rows("SELECT id, seen, tags FROM users"), users.to_string());
+        assert_eq!(
+            pair.rows("SELECT * FROM sqlite_sequence ORDER BY name"),
+            r#"[["orders",50],["spent",7]]"#
+        );
+    }
+}
+
+#[test]
+fn bad_dump_names_its_line_and_its_cause_and_writes_nothing() {
+    let mut pair = Pair::with(&format!("{TABLES}; {MODEL}"));
+    let (good, audit) = (dump(COPY), "CREATE TABLE audit.orders (id integer);\n");
+    for (content, error) in [
+        (good.replace("9.10", "NaN"), "line 30: \"NaN\" in the column orders.total is no number"),
+        (good.replace("2024-03-02 05:00:00+05:30", "infinity"), "within the years 1 to 9999"),
+        (good.replace("2024-03-02", "0001-01-01"), "within the years 1 to 9999"),
+        (good.replace("total public.cents", "total money"), "has the type money"),
+        (good.replace("\t0.10", ""), "line 31: the row has 3 of 4 values"),
+        (good.replace("CREATE TABLE public.orders_1", "CREATE VIEW v"), "without --data-only"),
+        (
+            good.replace("note text);", "note text GENERATED ALWAYS AS (1) STORED);"),
+            "generated column",
+        ),
+        (good.replace("alembic_version", "other"), "--without other"),
+        (dump(&format!("{audit}{COPY}")), "--without audit.orders"),
+        (dump("SELECT pg_catalog.lo_create('7');\n"), "large objects"),
+        (dump("DELETE FROM public.orders;\n"), "would not run it"),
+        (dump(&INSERTS.replace("NULL", "now()")), "does not write rows in this way"),
+        (good.replace("database dump\n", "database cluster dump\n"), "all databases"),
+        ("PGDMP\x01".to_owned(), "pg_restore -f -"),
+    ] {
+        let said = pair.import(&[pair.file("dump", content)], &[]);
+        assert!(said.contains(error), "{error}: {said}");
+    }
+    assert_eq!(pair.rows("SELECT * FROM orders"), "[]");
+    let file =
+        pair.file("dump", dump(&format!("{audit}INSERT INTO audit.orders VALUES (5);\n{COPY}")));
+    assert_eq!(pair.import(&[file], &["--without=audit.orders"]), "");
+    assert_eq!(pair.rows("SELECT id FROM orders"), "[[1],[2]]");
+}
+
+#[test]
+fn dump_that_is_cut_anywhere_is_refused() {
+    let pair = Pair::with(TABLES);
+    let whole = dump(&format!("{COPY}{INSERTS}"));
+    for end in (SCHEMA.len() - 20..whole.rfind("complete").unwrap()).step_by(7) {
+        let said = pair.open(&[pair.file("dump", &whole[..end])], &[]).err().unwrap().to_string();
+        assert!(said.contains("the dump is cut here"), "{end}: {said}");
+    }
+}
