@@ -1,5 +1,6 @@
 """What `edition=2027` changes, and how a program moves to it. Needs `outrigger` on the path."""
 
+import contextlib
 import re
 import subprocess
 from datetime import datetime, timezone
@@ -118,3 +119,10 @@ def test_step_of_a_workflow_that_began_without_the_edition_may_still_return_any_
     shop.change(*program, edition=2027)
     shop.advance(DAY)
     assert shop.end == ("done", [1, 2])
+
+
+@pytest.mark.parametrize(("key", "is_refused"), [(",\n\tPRIMARY KEY (id)", False), ("", True)])
+def test_six_digits_of_sqlalchemy_are_no_older_form(key: str, is_refused: bool) -> None:
+    table = f"CREATE TABLE t (\n\tid INTEGER, \n\tat DATETIME{key}\n); INSERT INTO t VALUES (1, '2026-01-01 12:00:00.000000')"
+    with pytest.raises(RuntimeError, match="older form in t.at") if is_refused else contextlib.nullcontext():
+        Sandbox(App("a", {"1": table}, edition=2027)).close()

@@ -238,7 +238,7 @@ class Move:
         """Returns the ids of the rows that have a value which differs, or by which they are not found."""
         (export := self.directory / "export.sqlite").unlink(missing_ok=True)
         self.outrigger("export", export).check_returncode()
-        app, wrong = App("judged", {"1": self.schema}, times="sqlite"), set()
+        app, wrong = App("judged", {"1": self.schema}, edition=2027), set()
 
         @app.query
         def read_plainly(db: Reader, name: str) -> None:

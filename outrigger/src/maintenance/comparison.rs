@@ -34,7 +34,7 @@ use super::objection::Objection;
 use super::snapshot::{client_of, take_snapshot};
 use super::trial::Trial;
 use super::{proof, waiting};
-use crate::commands::print;
+use crate::commands::{as_warnings, print};
 use crate::control::Description;
 
 /// If the time runs out before this many, the trial has not passed.
@@ -105,6 +105,7 @@ async fn try_versions(
         loaded = Box::pin(load_both(change, node, &history)).await;
     }
     let (old_trial, new_trial) = loaded?;
+    show_new_warnings(old_trial.as_ref().ok(), &new_trial).await;
     let trials = match old_trial {
         Ok(old_trial) => [old_trial, new_trial],
         Err(fault) => {
@@ -152,6 +153,14 @@ async fn try_versions(
     objection.map_or(Ok(()), Err)
 }
 
+/// What the cluster's version has had, too, is no news.
+async fn show_new_warnings(old: Option<&Trial>, new: &Trial) {
+    let known = if let Some(old) = old { old.warnings().await } else { String::new() };
+    for line in new.warnings().await.lines().filter(|line| !known.lines().any(|it| it == *line)) {
+        print(&as_warnings(line.as_bytes()));
+    }
+}
+
 async fn try_each_alone(
     cluster: &Description,
     change: &Change,
@@ -167,6 +176,7 @@ async fn try_each_alone(
         None => read(change).await?.1,
     };
     let (old, new) = Box::pin(load_both(change, node, &now)).await?;
+    show_new_warnings(old.as_ref().ok(), &new).await;
     // Before any entry, because its timers would let workflows move with the new code.
     let proven = match proof::run(&new, change, &now, terms.is_forced).await {
         Err(objection) if !terms.is_forced => return Err(objection),

@@ -123,6 +123,19 @@ impl Trial {
         rows["rows"][0][0].as_u64().context("its list of migrations is invalid")
     }
 
+    /// Returns a line for each thing that the author of a program with tables should look at.
+    pub(super) async fn warnings(&self) -> String {
+        let query =
+            Query { boot: BOOT, min_applied_index: 0, query: state_machine::WARNINGS_QUERY.into() };
+        if self.can.has_tables
+            && let Ok(CommandResult::Done(lines)) =
+                self.call(self.machine.client.query(within(APPLY_LIMIT), query)).await
+        {
+            return String::from_utf8_lossy(&lines).into_owned();
+        }
+        String::new()
+    }
+
     pub(super) fn has_tables(&self) -> bool {
         self.can.has_tables
     }

@@ -128,9 +128,10 @@ fn new_migration_runs_only_with_its_version_and_only_if_the_data_allows_it() {
     cluster.control(&["kill", "1", "state-machine"]);
     assert_eq!(cluster.client(&["query", COUNT]), "1\n");
 
-    migrate(&cluster, "2.sql", "UPDATE counts SET count = 10 * count");
+    migrate(&cluster, "2.sql", "UPDATE counts SET count = 10 * count; CREATE TABLE u (id SERIAL)");
     let told = cluster.control(&["upgrade"]);
     assert!(told.contains("They will hold up writes for about"), "{told}");
+    assert!(told.contains("warning: in the migration 2.sql, the type SERIAL"), "{told}");
     assert_eq!(cluster.client(&["query", COUNT]), "10\n");
     migrate(&cluster, "2.sql", "SELECT 1");
     cluster.refuses(&["upgrade"], "2.sql was edited");

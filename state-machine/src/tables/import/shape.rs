@@ -110,6 +110,16 @@ impl Shape {
             && !code(&self.create).any(|it| it.is(&["AUTOINCREMENT", "WITHOUT"]))
     }
 
+    /// Whether `sqlalchemy` has generated the table from a model. It has its own spellings of times.
+    pub(crate) fn is_of_model(&self, db: &Connection) -> Result<bool> {
+        if let Some(is_of_model) = has_key_of_model(&self.create) {
+            return Ok(is_of_model);
+        }
+        let mut select = db.prepare("SELECT sql FROM sqlite_schema WHERE type = 'table'")?;
+        let all: Vec<String> = select.query_map([], |row| row.get(0))?.collect::<Result<_>>()?;
+        Ok(all.iter().any(|it| has_key_of_model(it) == Some(true)))
+    }
+
     /// Whether `sqlite_sequence` has the highest id that the table has given out.
     pub(crate) fn counts_ids(&self) -> bool {
         code(&self.create).any(|it| it.is(&["AUTOINCREMENT"]))
@@ -131,4 +141,18 @@ impl Shape {
         }
         Ok(links)
     }
+}
+
+/// A model has its primary key in a line of its own, where people write it behind its column. Returns `None` for
+/// several columns, because all write such a key alike.
+fn has_key_of_model(create: &str) -> Option<bool> {
+    for line in create.lines().skip(1).map(|it| it.trim().trim_end_matches(',')) {
+        let named = line.strip_prefix("CONSTRAINT ").and_then(|it| it.split_once(' '));
+        if let Some(key) = named.map_or(line, |it| it.1).strip_prefix("PRIMARY KEY (") {
+            return (!key.contains(',')).then_some(true);
+        } else if line.ends_with(" INTEGER NOT NULL PRIMARY KEY AUTOINCREMENT") {
+            return Some(true);
+        }
+    }
+    Some(false)
 }

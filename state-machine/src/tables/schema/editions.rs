@@ -8,6 +8,7 @@ use protocol::level::Level;
 use rusqlite::{Result, params};
 
 use crate::machine::MachineError;
+use crate::tables::import::shape::{Column, Shape};
 use crate::tables::sql::{Sql, failure, quoted};
 
 pub(super) const KNOWN: u16 = 2027;
@@ -81,27 +82,28 @@ pub(crate) fn admit(
 }
 
 /// The older form has six digits after the seconds also if they end with zeros, and `Z` if the time has a zone.
+/// A model of `sqlalchemy` writes six digits with and without the edition, so its columns may have them.
 fn columns_with_old_times(sql: &Sql) -> Result<Vec<String>> {
     let mut found = Vec::new();
     let tables = "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'table' \
                   AND name NOT GLOB 'sqlite_*' AND name NOT GLOB 'outrigger_*' ORDER BY name";
     for table in sql.texts(tables)? {
-        let mut select = sql.own("SELECT name FROM pragma_table_info(?)")?;
-        let columns: Vec<String> =
-            select.query_map([&table], |row| row.get(0))?.collect::<Result<_>>()?;
+        let Some(shape) = Shape::of(&sql.db, &table)? else { continue };
+        let (is_of_model, columns) = (shape.is_of_model(&sql.db)?, shape.columns);
         for columns in columns.chunks(COLUMNS_AT_A_TIME) {
-            let has_one = |column: &String| {
+            let has_one = |Column { name, declared, .. }: &Column| {
                 format!(
                     "max(octet_length({it}) IN (26, 27) AND typeof({it}) = 'text' \
-                     AND ({it} GLOB '{TIME}[0-9][0-9][0-9]Z' OR {it} GLOB '{TIME}000')) IS 1",
-                    it = quoted(column)
+                     AND ({it} GLOB '{TIME}[0-9][0-9][0-9]Z' OR {it} GLOB '{TIME}000' AND {is_plain})) IS 1",
+                    it = quoted(name),
+                    is_plain = u8::from(!is_of_model || !declared.eq_ignore_ascii_case("DATETIME"))
                 )
             };
             let tests: Vec<_> = columns.iter().map(has_one).collect();
             let select = format!("SELECT {} FROM {}", tests.join(", "), quoted(&table));
             sql.db.query_one(&select, [], |row| {
-                for (at, column) in columns.iter().enumerate() {
-                    found.extend(row.get::<_, bool>(at)?.then(|| format!("{table}.{column}")));
+                for (at, Column { name, .. }) in columns.iter().enumerate() {
+                    found.extend(row.get::<_, bool>(at)?.then(|| format!("{table}.{name}")));
                 }
                 Ok(())
             })?;

@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use protocol::level;
+use protocol::{internal::EDITIONS_LEVEL, level};
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension, params};
 use tracing::warn;
@@ -32,8 +32,9 @@ use super::Scrutiny;
 use super::declaration::{Declaration, Stray};
 use crate::machine::MachineError;
 use crate::tables::import;
-use crate::tables::sql::disk::file_of;
+use crate::tables::sql::amounts::{Trap, traps_in};
 use crate::tables::sql::{Failure, MAX_VALUE_BYTES, Migration, Mode, Sql, advice, failure, quoted};
+use crate::tables::sql::{disk::file_of, tokens};
 
 /// For `state-machine`: its cluster has had the checks of migrations from its beginning.
 pub const CHECKED_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_CHECKED_MIGRATIONS";
@@ -47,7 +48,9 @@ const HAS_RUN: &str = "-- outrigger: has run ";
 /// SQLite tells equal names of columns apart as `id`, and `id:1` to `id:4`. Further numbers are random.
 const LAST_COUNTED: u64 = 4;
 /// Most warnings about the habits of other databases.
-const MAX_HABITS: usize = 10;
+const MAX_HABITS: usize = 100;
+/// So many of them are named in a refusal.
+const MAX_REASONS: usize = 5;
 
 impl Scrutiny {
     /// For a trial beside the node in this directory. If its tables tell nothing, the switch decides.
@@ -133,6 +136,13 @@ pub(crate) fn run_pending<'a>(
         refuse_strays(declaration)?;
     }
     let pending = Pending::of(sql, declaration, if is_new { 0 } else { scrutiny.unchecked() })?;
+    // Only here is the level certain. A node that starts may have to repeat what an earlier release has admitted.
+    if sql.level.get() >= EDITIONS_LEVEL {
+        pending
+            .checked
+            .iter()
+            .try_for_each(|it| refuse_traps(it, declaration.edition.is_some()))?;
+    }
     pending.apply(Some(LIMIT))?;
     Ok(pending.all().collect())
 }
@@ -171,6 +181,22 @@ fn running(text: &str, is_whole: bool) -> Cow<'_, str> {
 
 fn refuse_strays(declaration: &Declaration) -> Result<(), MachineError> {
     declaration.strays().first().map_or(Ok(()), |it| Err(MachineError::Program(it.to_string())))
+}
+
+/// A wrong comparison of amounts is refused for each program. With the edition, so is all that would get a warning.
+fn refuse_traps(
+    Migration { name, sql }: &Migration,
+    has_edition: bool,
+) -> Result<(), MachineError> {
+    let text = running(sql, false);
+    let is_wrong = |trap| if let Trap::Wrong(why) = trap { Some(why) } else { None };
+    let reasons: Vec<_> = if has_edition {
+        advice::for_migration(&text)
+    } else {
+        tokens::statements(&text).flat_map(traps_in).filter_map(is_wrong).collect()
+    };
+    let reasons = &reasons[..reasons.len().min(MAX_REASONS)];
+    if reasons.is_empty() { Ok(()) } else { Err(refusal(name, &reasons.join("; "))) }
 }
 
 /// A shell makes the file before a generator fills it, and leaves it empty if the generator fails. Once it had run, nobody could fill it.

@@ -2,12 +2,14 @@
 //!
 //! Most of it is an error, whose text gets the advice. What SQLite takes in silence, and gives another
 //! meaning, is only a warning: released programs may have it, and so do the migrations of applications for SQLite.
+//! With the edition, a new migration that has such a warning is refused.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use protocol::machine::failure::one_line;
 
+use super::amounts::{Trap, traps_in};
 use super::tokens::{Kind, Token, code, statements};
 use crate::mutex::locked;
 
@@ -53,6 +55,9 @@ const TYPES: [(&str, &str); 4] = [
     ("UUID|JSONB|STRING|CITEXT", "turns a text such as '007' into a number. Write TEXT"),
     ("TIMESTAMPTZ", "converts no zones, and compares texts. Write TEXT, and store times in UTC"),
 ];
+/// After one of these, a word such as `money` is a name, and no type.
+const NO_COLUMN: &str = "COLUMN|KEY|CONSTRAINT|NOT|CASE|SELECT|DISTINCT";
+const MAX_CAST_TOKENS: usize = 1_000;
 const CAST_TO_NUMBER: &str =
     "DATE|DATETIME|TIME|TIMESTAMP|TIMESTAMPTZ|INTERVAL|UUID|JSON|JSONB|BOOL|BOOLEAN";
 
@@ -99,12 +104,22 @@ pub(crate) fn add(detail: &mut String, statement: &str) {
     }
 }
 
+/// Whether the CAST whose content begins here has one of [`CAST_TO_NUMBER`] as its type. A very long one is not read to its end.
+fn fits_target(content: &[Token<'_>]) -> bool {
+    let mut depth = 0;
+    let end = content.iter().take(MAX_CAST_TOKENS).position(|it| {
+        depth += i32::from(it.is(&["("])) - i32::from(it.is(&[")"]));
+        depth < 0
+    });
+    matches!(&content[..end.unwrap_or(0)], [.., word, kind] if word.is(&["AS"]) && fits(kind, CAST_TO_NUMBER))
+}
+
 /// Returns what has another meaning in SQLite than its author may think, at the beginning of these tokens.
 fn in_expression(tokens: &[Token<'_>]) -> Option<&'static str> {
     let is_cast = |it: &Token<'_>| it.kind == Kind::Word && it.text.starts_with('$');
     if matches!(tokens, [a, b, ..] if is_cast(a) && b.is(&[":"])) {
         Some("a cast of a parameter, such as $1::int, does nothing. Write CAST($1 AS INTEGER)")
-    } else if begins_with(tokens, &format!("AS {CAST_TO_NUMBER} )")) {
+    } else if begins_with(tokens, "CAST (") && fits_target(&tokens[2..]) {
         Some(
             "CAST to a type such as DATE, UUID or BOOLEAN gives a number. Write date(x), CAST(x AS TEXT) or x <> 0",
         )
@@ -149,7 +164,7 @@ fn in_definition(tokens: &[Token<'_>]) -> Option<String> {
         );
     }
     let [before, column, kind, rest @ ..] = tokens else { return None };
-    if !fits(before, "(|,|ADD|COLUMN") || column.kind == Kind::Sign || fits(column, "COLUMN|KEY") {
+    if !fits(before, "(|,|ADD|COLUMN") || column.kind == Kind::Sign || fits(column, NO_COLUMN) {
         return None;
     }
     let fault = if rest.first().is_some_and(|it| it.text == "[]") {
@@ -164,6 +179,9 @@ fn in_definition(tokens: &[Token<'_>]) -> Option<String> {
 pub(crate) fn for_migration(sql: &str) -> Vec<String> {
     let mut found = Vec::new();
     for statement in statements(sql) {
+        found.extend(
+            traps_in(statement).into_iter().map(|(Trap::Wrong(it) | Trap::Doubtful(it))| it),
+        );
         let is_of_rows = code(statement).take(4).any(|it| it.is(&["INSERT", "REPLACE"]));
         // The rows of a dump would take long.
         if is_of_rows && !super::tokens::has_word(statement, "cast") {

@@ -8,13 +8,14 @@ use std::borrow::Cow;
 use std::cell::{Cell, OnceCell};
 use std::sync::{Arc, Mutex};
 
+use protocol::internal::{EDITIONS_LEVEL, ORDINARY_SQL_LEVEL};
 use protocol::level::{Level, SOUND_TABLES};
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Error, ErrorCode, Result, params_from_iter};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::guard::{Guard, Mode};
+use super::guard::{Guard, Mode, NEEDS_LEVEL};
 use super::values::MAX_VALUE_BYTES;
 use crate::mutex::locked;
 
@@ -43,6 +44,16 @@ const PURE: FunctionFlags = FunctionFlags::SQLITE_UTF8
     .union(FunctionFlags::SQLITE_INNOCUOUS)
     .union(FunctionFlags::SQLITE_DETERMINISTIC);
 
+/// The levels that have added pure functions, each with the error of a statement that uses one too early.
+const LEVELS: [(Level, &str); 2] = [
+    (ORDINARY_SQL_LEVEL, NEEDS_LEVEL),
+    (
+        EDITIONS_LEVEL,
+        "this SQL needs level 13: upgrade all nodes, and release the level if you hold it",
+    ),
+];
+const OR_TEXT: &str = "decimal_or_text";
+
 /// A function that depends only on its arguments.
 struct Pure {
     name: &'static str,
@@ -59,32 +70,52 @@ fn pure(
     Pure { name, arguments, call: Box::new(call) }
 }
 
-fn all_pure() -> impl Iterator<Item = Pure> {
-    math::all().chain(decimal::all()).chain([regexp::function()])
+fn pure_of(level: Level) -> Vec<Pure> {
+    if level == EDITIONS_LEVEL {
+        return decimal::that_round().into();
+    }
+    math::all().chain(decimal::all()).chain([regexp::function()]).collect()
 }
 
 /// Each connection needs them, because a schema can use them.
 pub(crate) fn add_pure(db: &Connection) -> Result<()> {
-    for Pure { name, arguments, call } in all_pure() {
+    LEVELS.iter().try_for_each(|(level, _)| add_those_of(*level, db))
+}
+
+fn add_those_of(level: Level, db: &Connection) -> Result<()> {
+    for Pure { name, arguments, call } in pure_of(level) {
         db.create_scalar_function(name, arguments, PURE, move |it| call(it))?;
+    }
+    if level == EDITIONS_LEVEL {
+        return db.create_collation(OR_TEXT, decimal::compare_or_text);
     }
     db.create_window_function("decimal_sum", 1, PURE, decimal::Sum)?;
     db.create_collation("decimal", decimal::compare)
 }
 
-fn remove_pure(db: &Connection) -> Result<()> {
-    all_pure().try_for_each(|it| db.remove_function(it.name, it.arguments))?;
+fn remove_those_of(level: Level, db: &Connection) -> Result<()> {
+    pure_of(level).iter().try_for_each(|it| db.remove_function(it.name, it.arguments))?;
+    if level == EDITIONS_LEVEL {
+        return db.remove_collation(OR_TEXT);
+    }
     db.remove_function("decimal_sum", 1)?;
     db.remove_collation("decimal")
 }
 
-/// Whether an error of SQLite says that a function or a collation is missing which a later level has.
-pub(super) fn is_about_pure(error: &str) -> bool {
+/// Returns what to say in place of an error of SQLite, if a function or a collation is missing which a later level has.
+pub(super) fn needed_level(error: &str, mode: Mode, now: Level) -> Option<&'static str> {
     let name = error
         .strip_prefix("no such function: ")
-        .or(error.strip_prefix("no such collation sequence: "));
-    let mut all = all_pure().map(|it| it.name).chain(["decimal_sum"]);
-    name.is_some_and(|name| all.any(|it| it.eq_ignore_ascii_case(name)))
+        .or(error.strip_prefix("no such collation sequence: "))?;
+    let has_it = |level| {
+        let other = if level == EDITIONS_LEVEL { OR_TEXT } else { "decimal_sum" };
+        pure_of(level)
+            .iter()
+            .map(|it| it.name)
+            .chain([other])
+            .any(|it| it.eq_ignore_ascii_case(name))
+    };
+    LEVELS.iter().find(|it| !mode.has_rules_of(it.0, now) && has_it(it.0)).map(|it| it.1)
 }
 
 fn error(text: impl Into<String>) -> Error {
@@ -105,8 +136,8 @@ pub(crate) struct Functions {
     guard: Arc<Mutex<Guard>>,
     originals: Arc<Mutex<Originals>>,
     declared: Cell<Option<Manner>>,
-    /// Below level 10, what writes must fail at these functions, as on a node that lacks them.
-    has_pure: Cell<bool>,
+    /// For each of [`LEVELS`]. Below it, what writes must fail at its functions, as on a node that lacks them.
+    has_pure: [Cell<bool>; 2],
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -137,7 +168,7 @@ impl Functions {
             guard: Arc::clone(guard),
             originals,
             declared: Cell::new(None),
-            has_pure: Cell::new(true),
+            has_pure: [true; 2].map(Cell::new),
         };
         add_pure(db)?;
         functions.declare(db, Manner::Constant).map(|()| functions)
@@ -149,9 +180,12 @@ impl Functions {
             return Ok(());
         }
         let is_ordinary = mode.is_ordinary_at(level);
-        if self.has_pure.get() != is_ordinary {
-            if is_ordinary { add_pure(db) } else { remove_pure(db) }?;
-            self.has_pure.set(is_ordinary);
+        for ((first, _), has_them) in LEVELS.into_iter().zip(&self.has_pure) {
+            let is_due = mode.has_rules_of(first, level);
+            if has_them.get() != is_due {
+                if is_due { add_those_of(first, db) } else { remove_those_of(first, db) }?;
+                has_them.set(is_due);
+            }
         }
         let manner = if level < SOUND_TABLES {
             Manner::Old

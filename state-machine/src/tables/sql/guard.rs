@@ -45,7 +45,12 @@ impl Mode {
 
     /// Whether its statements have the rules of level 10. What only reads need not wait for the other nodes.
     pub(super) fn is_ordinary_at(self, level: Level) -> bool {
-        level >= ORDINARY_SQL_LEVEL || matches!(self, Self::Query | Self::Operator)
+        self.has_rules_of(ORDINARY_SQL_LEVEL, level)
+    }
+
+    /// Whether its statements have the rules of the level `wanted` in a cluster at `level`.
+    pub(super) fn has_rules_of(self, wanted: Level, level: Level) -> bool {
+        level >= wanted || matches!(self, Self::Query | Self::Operator)
     }
 }
 

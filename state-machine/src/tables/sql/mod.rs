@@ -1,10 +1,11 @@
 //! A connection to the database, for the statements of the node and those of a program.
 //!
 //! `guard`, `functions`, `secret`, `values` and `parameters` make a statement do the same on all copies, and `writes` notes it
-//! for them. `tokens` reads its text, `advice` corrects the SQL of other databases, and `alarm` and `disk` set its limits.
+//! for them. `amounts` lets decimals compare as numbers. `tokens` reads its text, `advice` corrects the SQL of other databases, and `alarm` and `disk` set its limits.
 
 pub(super) mod advice;
 mod alarm;
+pub(super) mod amounts;
 mod counters;
 pub(super) mod disk;
 mod fixed_dates;
@@ -392,9 +393,8 @@ impl Sql {
                 }
                 other => {
                     let may_tell = mode == Mode::Migration || self.level.get() >= RESULTS_LEVEL;
-                    let comes_later =
-                        may_tell && !self.is_ordinary(mode) && functions::is_about_pure(&detail);
-                    let denial = denial.or(comes_later.then_some(NEEDS_LEVEL));
+                    let later = functions::needed_level(&detail, mode, self.level.get());
+                    let denial = denial.or(later.filter(|_| may_tell));
                     let (code, detail) =
                         (other.map_or(0, |it| it.1), denial.map_or(detail, str::to_owned));
                     Failure::Rejected { kind: OTHER, code, detail }
@@ -462,6 +462,7 @@ impl Sql {
         {
             return Ok(NO_ROWS.into());
         }
+        let text = &*self.with_amounts(mode, text)?;
         let mut journal = self.journal.borrow_mut();
         // Only a command that each copy runs must draw numbers that follow from its entry.
         self.guard().secret = (journal.is_some() || mode != Mode::Command).then(Secret::default);
@@ -702,7 +703,7 @@ fn rows(
     drop(rows);
     // Only now: a statement is prepared again if the schema has changed.
     json.extend_from_slice(br#"],"columns":"#);
-    serde_json::to_writer(&mut json, &statement.column_names().collect::<Vec<_>>())
-        .expect("memory can be written");
+    let names: Vec<_> = statement.column_names().map(amounts::column_name).collect();
+    serde_json::to_writer(&mut json, &names).expect("memory can be written");
     Ok(Ok(json))
 }

@@ -12,7 +12,6 @@ use tempfile::TempDir;
 use super::*;
 use crate::machine::{Entry, Event};
 use crate::tables::entries::Fault;
-use crate::tables::sql::tokens;
 use crate::tables::work::{Broken, End, Reply, Rules, Run};
 use crate::tables::{DIRECTORY, Tables};
 
@@ -328,5 +327,40 @@ fn default_time_hides_no_duplicate_row_of_the_first_migration_at_the_start() {
         let declaration = Arc::new(Declaration::read(None, &tables).unwrap());
         let told = Node::new(scrutiny, level::KNOWN).tables.serve(declaration).unwrap_err();
         assert!(told.to_string().contains("UNIQUE"), "{told}");
+    }
+}
+
+#[test]
+fn trap_in_a_new_migration_is_refused_from_level_13_on() {
+    let check = "CREATE TABLE m (a, b, CHECK (decimal_sub(a, b) >= 0))";
+    let serial = "CREATE TABLE m (id SERIAL PRIMARY KEY)";
+    let names = "CREATE TABLE m (serial TEXT, CONSTRAINT money CHECK (NOT serial IS NULL));
+                 CREATE VIEW v AS WITH d AS (SELECT 1 AS date) SELECT * FROM d";
+    let vouched = "-- outrigger: has run m1";
+    for (level, edition, texts, expected) in [
+        (
+            EDITIONS_LEVEL,
+            None,
+            vec![check],
+            "Write CAST(decimal_sub(a, b) AS TEXT) COLLATE decimal",
+        ),
+        (EDITIONS_LEVEL - 1, None, vec![check], "ok"),
+        (EDITIONS_LEVEL, None, vec![serial], "ok"),
+        (
+            EDITIONS_LEVEL,
+            Some(2027),
+            vec![serial],
+            "the type SERIAL of the column id numbers no rows",
+        ),
+        (EDITIONS_LEVEL, Some(2027), vec![serial, vouched], "ok"),
+        (EDITIONS_LEVEL, Some(2027), vec![names], "ok"),
+    ] {
+        let listed = (1..).zip(&texts).map(|(n, sql)| json!({"name": format!("m{n}"), "sql": sql}));
+        let tables = json!({"migrations": listed.collect::<Vec<_>>(), "edition": edition});
+        let outcome = Node::new(Scrutiny::All, level).start(&tables);
+        assert!(
+            outcome == expected || expected != "ok" && outcome.contains(expected),
+            "{texts:?}: {outcome}"
+        );
     }
 }

@@ -1,6 +1,8 @@
 //! Exact arithmetic on numbers that are texts, under the names of SQLite's extension `decimal`. The shell
 //! `sqlite3` has that extension, so it can use each index and view that has these names.
 //!
+//! It lacks `decimal_round` and `decimal_div`, which give what `round` and `/` give in Postgres.
+//!
 //! The extension takes any text for a number. Here only the collation does, because it cannot fail.
 
 use std::cmp::Ordering;
@@ -15,6 +17,8 @@ use super::{error, pure, text_of};
 
 /// Of an argument, with the zeros that its exponent stands for. One call then takes milliseconds at most.
 const MAX_DIGITS: u64 = 25_000;
+/// Most digits after the point of a result that is rounded.
+const MAX_SCALE: u32 = 1_000;
 const MAX_POWER_OF_TWO: u64 = 20_000;
 
 pub(super) fn all() -> impl Iterator<Item = super::Pure> {
@@ -42,6 +46,34 @@ pub(super) fn all() -> impl Iterator<Item = super::Pure> {
         }),
     ]
     .into_iter()
+}
+
+pub(super) fn that_round() -> [super::Pure; 2] {
+    let round = |call: &Context<'_>| {
+        let (Some(x), Some(scale)) = (Number::of(call.get_raw(0))?, call.get::<Option<i64>>(1)?)
+        else {
+            return Ok(Value::Null);
+        };
+        if scale.unsigned_abs() > MAX_SCALE.into() {
+            return Err(error(format!("decimal_round takes a scale of at most {MAX_SCALE}")));
+        }
+        Ok(x.over(&Number { units: 1.into(), scale: 0 }, scale).into())
+    };
+    let divide = |call: &Context<'_>| {
+        let (Some(x), Some(y)) = (Number::of(call.get_raw(0))?, Number::of(call.get_raw(1))?)
+        else {
+            return Ok(Value::Null);
+        };
+        if y.units == BigInt::ZERO {
+            return Err(error("division by zero"));
+        }
+        // At least 16 significant digits, which PostgreSQL estimates from groups of four.
+        let ((place, first), (other_place, other_first)) = (x.first_group(), y.first_group());
+        let place = place - other_place - i64::from(first <= other_first);
+        let scale = (16 - 4 * place).max(x.scale.max(y.scale).into()).min(MAX_SCALE.into());
+        Ok(x.over(&y, scale).into())
+    };
+    [pure("decimal_round", 2, round), pure("decimal_div", 2, divide)]
 }
 
 /// A float gets all its digits. A second argument says how many significant digits stay.
@@ -131,6 +163,18 @@ pub(super) fn compare(x: &str, y: &str) -> Ordering {
     sign.cmp(&other_sign).then(if sign < 0 { by_size.reverse() } else { by_size })
 }
 
+/// Like [`compare`] for two numbers. Other texts come after them, by their bytes. A zero before a digit shows a code, and no amount.
+pub(super) fn compare_or_text(x: &str, y: &str) -> Ordering {
+    let is_number = |text| {
+        let parts = Parts::of(text);
+        parts.is_number() && !(parts.whole.len() > 1 && parts.whole.starts_with('0'))
+    };
+    match (is_number(x), is_number(y)) {
+        (true, true) => compare(x, y),
+        (is_first, is_second) => is_second.cmp(&is_first).then_with(|| x.cmp(y)),
+    }
+}
+
 /// `units`, with `scale` of their digits after the point.
 #[derive(Clone, Default)]
 pub(super) struct Number {
@@ -192,6 +236,27 @@ impl Number {
     fn times(self, other: &Self) -> Self {
         let product = Self { units: self.units * &other.units, scale: self.scale + other.scale };
         product.trimmed(self.scale.min(other.scale))
+    }
+
+    /// Divides, and keeps `scale` digits after the point. A half goes away from zero.
+    fn over(self, other: &Self, scale: i64) -> Self {
+        let powers = |it: i64| [it, -it].map(|it| u32::try_from(it).unwrap_or(0));
+        let [up, down] = powers(scale + i64::from(other.scale) - i64::from(self.scale));
+        let (x, y) = (self.units * ten_to(up), &other.units * ten_to(down));
+        let size = (2_u8 * x.magnitude() + y.magnitude()) / (2_u8 * y.magnitude());
+        let [scale, zeros] = powers(scale);
+        Self { units: BigInt::from_biguint(x.sign() * y.sign(), size) * ten_to(zeros), scale }
+    }
+
+    /// With groups of four digits around the point: the place of the first group that is not 0, and its value.
+    fn first_group(&self) -> (i64, u32) {
+        if self.units == BigInt::ZERO {
+            return (0, 0);
+        }
+        let all = self.units.magnitude().to_string();
+        let power = count(all.len()) - 1 - i64::from(self.scale);
+        let first = (0..=power.rem_euclid(4)).zip(digits(&all).chain([b'0'; 3]));
+        (power.div_euclid(4), first.fold(0, |sum, (_, it)| 10 * sum + u32::from(it - b'0')))
     }
 
     /// Drops the zeros at the end, down to this scale.

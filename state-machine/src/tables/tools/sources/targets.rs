@@ -88,29 +88,6 @@ pub(super) struct Target {
     pub(super) prefers_numbers: bool,
 }
 
-/// SQLAlchemy writes the primary key into a line of its own, where people write it behind its column. Returns `None` for
-/// several columns, because all write such a key alike.
-fn has_key_of_model(create: &str) -> Option<bool> {
-    for line in create.lines().skip(1).map(|it| it.trim().trim_end_matches(',')) {
-        let named = line.strip_prefix("CONSTRAINT ").and_then(|it| it.split_once(' '));
-        if let Some(key) = named.map_or(line, |it| it.1).strip_prefix("PRIMARY KEY (") {
-            return (!key.contains(',')).then_some(true);
-        } else if line.ends_with(" INTEGER NOT NULL PRIMARY KEY AUTOINCREMENT") {
-            return Some(true);
-        }
-    }
-    Some(false)
-}
-
-fn is_of_model(schema: &Connection, table: &Shape) -> rusqlite::Result<bool> {
-    if let Some(is_of_model) = has_key_of_model(&table.create) {
-        return Ok(is_of_model);
-    }
-    let mut select = schema.prepare("SELECT sql FROM sqlite_schema WHERE type = 'table'")?;
-    let all: Vec<String> = select.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
-    Ok(all.iter().any(|it| has_key_of_model(it) == Some(true)))
-}
-
 fn is_decimal(schema: &Connection, table: &Shape, column: &str) -> rusqlite::Result<bool> {
     if table.is_search {
         return Ok(false);
@@ -142,7 +119,7 @@ impl Target {
         Column { name, declared, .. }: &Column,
         times: Option<Times>,
     ) -> rusqlite::Result<Self> {
-        let is_of_model = times == Some(Times::Sqlalchemy) || is_of_model(schema, table)?;
+        let is_of_model = times == Some(Times::Sqlalchemy) || table.is_of_model(schema)?;
         let kind = if is_decimal(schema, table, name)? {
             Kind::Decimal
         } else if is_of_model && declared == "UUID" {

@@ -1,0 +1,279 @@
+use proptest::prelude::*;
+use serde_json::{Value, json};
+use xxhash_rust::xxh3::Xxh3;
+
+use super::*;
+
+const ACCOUNTS: &str = "
+    CREATE TABLE a (name TEXT, balance TEXT COLLATE decimal, n INTEGER);
+    INSERT INTO a VALUES ('ann', '9.10', 1), ('bob', '100.10', 2), ('cy', '2500.00', 3), ('di', '-20.5', 4);";
+
+fn with_accounts(test: impl FnOnce(&Sql)) {
+    let directory = tempfile::tempdir().unwrap();
+    let sql = Sql::writer(&directory.path().join("tables")).unwrap();
+    sql.db.execute_batch(ACCOUNTS).unwrap();
+    test(&sql);
+}
+
+fn answer(sql: &Sql, statement: &str) -> Value {
+    match sql.statement(Mode::Command, statement, &[], &mut Xxh3::new()) {
+        Ok(members) => serde_json::from_slice(&[b"{", &members[..], b"}"].concat()).unwrap(),
+        Err(Failure::Rejected { detail, .. }) => json!({ "rows": detail }),
+        Err(Failure::TimeIsOver | Failure::Machine(_)) => panic!("{statement}"),
+    }
+}
+
+/// `SUB` stands for the balance less 20.
+fn rows(sql: &Sql, statement: &str) -> String {
+    let statement = statement.replace("SUB", "decimal_sub(balance, 20)");
+    answer(sql, &statement)["rows"].to_string().replace(['[', ']', '"'], "")
+}
+
+#[test]
+fn amount_compares_and_sorts_as_a_number_in_each_place() {
+    with_accounts(|sql| {
+        for (statement, expected) in [
+            ("SELECT name FROM a WHERE SUB >= 0", "bob,cy"),
+            ("SELECT name FROM a WHERE 100 < (SUB)", "cy"),
+            ("SELECT name FROM a WHERE SUB = 2480 OR SUB IN ('80.1', -10.9)", "ann,bob,cy"),
+            ("SELECT name FROM a WHERE SUB NOT BETWEEN -11 AND 90", "cy,di"),
+            ("SELECT name FROM a WHERE 9 BETWEEN SUB AND decimal_add(balance, 1)", "ann"),
+            ("SELECT name FROM a WHERE SUB COLLATE decimal > -11.5 AND n < 3", "ann,bob"),
+            ("SELECT name FROM a WHERE SUB IS NOT DISTINCT FROM 2480", "cy"),
+            ("SELECT name FROM a WHERE (SUB, n) > (90, 0)", "cy"),
+            ("SELECT name FROM a GROUP BY name HAVING \"Decimal_Sum\"(balance) > 1000", "cy"),
+            (
+                "SELECT name FROM a GROUP BY name HAVING coalesce(decimal_sum(balance) FILTER (WHERE n > 2), 0) < 1",
+                "ann,bob,di",
+            ),
+            ("SELECT name FROM a ORDER BY SUB DESC", "cy,bob,ann,di"),
+            (
+                "SELECT name FROM a WINDOW w AS (ORDER BY n) ORDER BY decimal_sum(balance) OVER w",
+                "ann,bob,di,cy",
+            ),
+            ("SELECT SUB FROM a ORDER BY 1", "-40.5,-10.90,80.10,2480.00"),
+            ("SELECT SUB rest FROM a WHERE rest > 0 ORDER BY rest", "80.10,2480.00"),
+            ("SELECT name FROM (SELECT name, SUB AS rest FROM a) WHERE rest > 100", "cy"),
+            ("WITH b(rest) AS (SELECT SUB FROM a) SELECT max(rest) FROM b", "2480.00"),
+            (
+                "SELECT name FROM a b WHERE (SELECT decimal_sum(balance) FROM a WHERE n <= b.n) > 1000",
+                "cy,di",
+            ),
+            (
+                "SELECT name FROM a, (SELECT SUB AS rest FROM a WHERE n = 2) WHERE rest > n * 30",
+                "ann,bob",
+            ),
+            ("SELECT name FROM a WHERE n * 1240 IN (SELECT SUB FROM a)", "bob"),
+            ("SELECT max(SUB, 0), min(100, SUB) FROM a WHERE n IN (1, 3)", "0,-10.90,2480.00,100"),
+            (
+                "SELECT min(SUB), max(SUB), count(DISTINCT decimal_round(1, n)) FROM a",
+                "-40.5,2480.00,1",
+            ),
+            ("SELECT name FROM a WHERE CASE WHEN n > 1 THEN SUB ELSE 5 END < 10", "ann,di"),
+            ("SELECT CASE SUB WHEN 2480 THEN 'yes' END FROM a WHERE n = 3", "yes"),
+            (
+                "UPDATE a SET balance = SUB WHERE n < 3 AND SUB >= 0 RETURNING name, SUB > 0",
+                "bob,1",
+            ),
+            (
+                "SELECT name FROM (SELECT *, 0 AS conflict FROM a) WHERE conflict = 0 AND SUB > 99",
+                "cy",
+            ),
+            ("SELECT name FROM a WHERE (SUB COLLATE decimal) >= 99 AND decimal_exp(n) < 10", "cy"),
+            ("SELECT SUB COLLATE decimal AS rest FROM a WHERE rest > 1000", "2480.00"),
+            ("SELECT max(SUB COLLATE decimal, 0) FROM a WHERE n = 4", "0"),
+            ("SELECT coalesce(decimal_sum(balance), 0) COLLATE decimal = 0 FROM a WHERE 0", "1"),
+            (
+                "SELECT name FROM a WHERE coalesce((SELECT t.rest FROM (SELECT SUB rest) t), 0) > 99",
+                "cy",
+            ),
+            (
+                "WITH t AS (SELECT SUB rest FROM a) SELECT max(t.rest) > 9000, min(coalesce(rest, 0)) FROM t",
+                "0,-40.5",
+            ),
+            ("SELECT (SELECT decimal_sum(balance) total FROM a) > 9000", "0"),
+            ("SELECT lag(SUB) OVER (ORDER BY n) > 50 FROM a", "null,0,1,1"),
+            (
+                "SELECT SUB FROM a WHERE n > 2 UNION ALL SELECT '5' ORDER BY SUB COLLATE decimal",
+                "-40.5,5,2480.00",
+            ),
+        ] {
+            assert_eq!(rows(sql, statement), expected, "{statement}");
+        }
+    });
+}
+
+#[test]
+fn other_values_stay_as_they_are() {
+    with_accounts(|sql| {
+        for (statement, expected) in [
+            (
+                "SELECT CASE WHEN SUB > 0 THEN 'plus' ELSE 'minus' END, count(*) FROM a GROUP BY 1",
+                "minus,2,plus,2",
+            ),
+            ("SELECT DISTINCT iif(SUB > 0, '007', '7') FROM a", "7,007"),
+            ("SELECT name || SUB FROM a ORDER BY name || SUB DESC LIMIT 1", "di-40.5"),
+            (
+                "SELECT decimal_sum(balance) FROM a UNION SELECT 'none' UNION SELECT 'open'",
+                "2588.70,none,open",
+            ),
+            ("SELECT name FROM a WHERE (balance, n) = (SELECT decimal_add('9.10', 0), 1)", "ann"),
+            ("SELECT SUB over FROM a ORDER BY 1 LIMIT 1", "-40.5"),
+            ("SELECT CASE SELECT decimal(1) END", "near \\SELECT\\: syntax error"),
+        ] {
+            assert_eq!(rows(sql, statement), expected, "{statement}");
+        }
+        let select =
+            "SELECT coalesce(decimal_sum(balance), 0), decimal_sum(balance) > 1 FROM a WHERE 0";
+        let found = answer(sql, select);
+        assert_eq!(found["rows"], json!([[0, null]]));
+        assert_eq!(
+            found["columns"],
+            json!(["coalesce(decimal_sum(balance), 0)", "decimal_sum(balance) > 1"])
+        );
+    });
+}
+
+#[test]
+fn indexes_on_expressions_are_still_used() {
+    with_accounts(|sql| {
+        sql.db
+            .execute_batch(
+                "CREATE UNIQUE INDEX plain ON a (decimal(name)) WHERE 0;
+             CREATE UNIQUE INDEX twice ON a (decimal_mul(balance, 2));
+             CREATE INDEX collated ON a (decimal_mul(balance, n) COLLATE decimal);
+             CREATE INDEX whole ON a (CAST(decimal_add(balance, n) AS TEXT) COLLATE decimal);
+             CREATE INDEX of_column ON a (balance)",
+            )
+            .unwrap();
+        for (condition, index) in [
+            ("decimal_mul(balance, n) COLLATE decimal > 100", "collated"),
+            ("decimal_add(balance, n) > 100", "whole"),
+            ("balance > decimal_add(1, 2)", "of_column"),
+            ("decimal_mul(balance, n) COLLATE decimal BETWEEN '1' AND '5'", "collated"),
+            ("balance = (SELECT decimal_add(1, 2))", "of_column"),
+            ("balance > coalesce(decimal_add(1, 2), 0)", "of_column"),
+        ] {
+            let plan =
+                rows(sql, &format!("EXPLAIN QUERY PLAN SELECT name FROM a WHERE {condition}"));
+            assert!(plan.contains(&format!("SEARCH a USING INDEX {index}")), "{condition}: {plan}");
+        }
+        let upsert = "INSERT INTO a VALUES ('ed', '9.10', 1) ON CONFLICT (decimal_mul(balance, 2)) DO UPDATE SET n = 7 WHERE SUB < 0 RETURNING name, n";
+        assert_eq!(rows(sql, upsert), "ann,7");
+    });
+}
+
+#[test]
+fn float_is_refused_only_with_the_edition() {
+    with_accounts(|sql| {
+        let floats =
+            ["SELECT SUB * 2 FROM a LIMIT 1", "SELECT round(decimal_sum(balance), 1) FROM a"];
+        assert_eq!(floats.map(|it| rows(sql, it)), ["-21.8", "2588.7"]);
+        sql.db.execute_batch("CREATE TABLE outrigger_facts AS SELECT 2027 AS edition").unwrap();
+        assert_eq!(floats.map(|it| rows(sql, it)), [FLOATS; 2]);
+        assert_eq!(rows(sql, "SELECT CAST(SUB AS REAL) * 2 FROM a LIMIT 1"), "-21.8");
+    });
+}
+
+/// The values are those of Postgres 15.
+#[test]
+fn rounding_and_division_give_the_digits_of_postgresql() {
+    with_accounts(|sql| {
+        for (call, expected) in [
+            (
+                "decimal_round('2.345', 2), decimal_round('-2.345', 2), decimal_round('-0.004', 2)",
+                "2.35,-2.35,0.00",
+            ),
+            (
+                "decimal_round(7, 2), decimal_round('1250', -2), decimal_round(NULL, 2)",
+                "7.00,1300,null",
+            ),
+            (
+                "decimal_div(1, 3), decimal_div('-10.00', 4)",
+                "0.33333333333333333333,-2.5000000000000000",
+            ),
+            (
+                "decimal_div('123456789.12', '0.007'), decimal_div(0, 5)",
+                "17636684160.00000000,0.00000000000000000000",
+            ),
+            ("decimal_div(1, '0.00')", "division by zero"),
+            ("decimal_round(1, 1001)", "decimal_round takes a scale of at most 1000"),
+        ] {
+            assert_eq!(rows(sql, &format!("SELECT {call}")), expected);
+        }
+    });
+}
+
+#[test]
+fn command_of_an_earlier_level_keeps_its_rules() {
+    with_accounts(|sql| {
+        sql.level.set(EDITIONS_LEVEL - 1);
+        assert_eq!(rows(sql, "SELECT count(*) FROM a WHERE SUB >= 0"), "4");
+        assert!(rows(sql, "SELECT decimal_div(1, 2)").starts_with("this SQL needs level 13"));
+        sql.level.set(EDITIONS_LEVEL);
+        assert_eq!(rows(sql, "SELECT decimal_round(1, 2)"), "1.00");
+    });
+}
+
+#[test]
+fn migration_is_wrong_only_where_no_column_can_bring_the_collation() {
+    for (statement, expected) in [
+        ("CREATE TABLE t (a, b, CHECK (decimal_sub(a, b) >= 0))", "wrong"),
+        ("CREATE TABLE t (a, CHECK (decimal(a) COLLATE decimal > 0))", "wrong"),
+        (
+            "CREATE TRIGGER g AFTER INSERT ON t WHEN decimal(new.a) > decimal(new.b) BEGIN SELECT 1; END",
+            "wrong wrong",
+        ),
+        ("CREATE VIEW v AS SELECT a FROM t ORDER BY decimal_mul(a, b)", "wrong"),
+        ("CREATE VIEW v AS SELECT decimal_sum(a) AS total FROM t", "doubtful"),
+        ("UPDATE t SET a = decimal_mul(a, 2) / 3", "doubtful"),
+        (
+            "CREATE TABLE t (a TEXT COLLATE decimal CHECK (a = decimal_add(b, c)), d AS (decimal_mul(a, 2)))",
+            "",
+        ),
+        (
+            "CREATE TABLE t (a, CHECK (CAST(decimal(a) AS TEXT) COLLATE decimal > 0 AND decimal(a) IS NOT NULL))",
+            "",
+        ),
+        (
+            "CREATE TABLE t (a DECIMAL(10, 2), CHECK (decimal_cmp(a, 0) > 0 AND decimal(a) COLLATE decimal > '0'))",
+            "",
+        ),
+        ("CREATE VIEW v AS SELECT CAST(a AS DECIMAL(10, 2)) AS b FROM t", ""),
+        (
+            "CREATE TRIGGER g AFTER INSERT ON t BEGIN UPDATE u SET a = decimal_add(a, new.a), b = decimal(1); END",
+            "",
+        ),
+        ("CREATE TABLE t (a UNIQUE ON CONFLICT IGNORE, CHECK (decimal(a) >= lim * -1))", "wrong"),
+        ("CREATE TABLE t (a, CHECK (0 - lim <= decimal(a)))", "wrong"),
+        (
+            "CREATE TRIGGER g AFTER INSERT ON t WHEN decimal(new.a) < new.lim BEGIN SELECT 1; END",
+            "doubtful",
+        ),
+        (
+            "CREATE VIEW v AS SELECT max(CAST(decimal(a) AS TEXT) COLLATE decimal, 0) FROM t",
+            "wrong",
+        ),
+        (
+            "CREATE TABLE t (by TEXT, a DECIMAL(10, 2), CHECK (a BETWEEN decimal(1) AND decimal(2)))",
+            "",
+        ),
+        ("CREATE TABLE t (a, CHECK (decimal(a) >= '0' COLLATE decimal))", ""),
+    ] {
+        let word = |it| if matches!(it, Trap::Wrong(_)) { "wrong" } else { "doubtful" };
+        let found: Vec<_> = traps_in(statement).into_iter().map(word).collect();
+        assert_eq!(found.join(" "), expected, "{statement}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn any_text_keeps_its_own_words(words in prop::collection::vec(prop::sample::select(vec![
+        "decimal(", "decimal(x)", "max(", "(", ")", ",", "CASE ", " WHEN ", " THEN ", " END ", " AND ", " BETWEEN ", "SELECT ",
+        " COLLATE ", " decimal ", ".", "CAST(", " OVER ", " FILTER(", " BY ", " AS ", ">", "-", "1", "x", "é", "'", "--",
+    ]), 0..24)) {
+        let statement = words.concat();
+        let changed = wrapped(&statement).0;
+        prop_assert_eq!(column_name(&changed), &*statement);
+    }
+}
