@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import glob
 import itertools
 import os
 import pwd
@@ -16,8 +17,8 @@ _NUMBERS = itertools.count()
 
 def programs() -> Path | None:
     """Returns the directory of `initdb`, `pg_dump` and the others. Debian has none of them on the path."""
-    found = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb")) or [shutil.which("initdb")]
-    return Path(found[-1]).resolve().parent if found[-1] else None
+    found = max(glob.glob("/usr/lib/postgresql/*/bin/initdb"), default=shutil.which("initdb"))
+    return Path(found).resolve().parent if found else None
 
 
 @dataclasses.dataclass
@@ -27,7 +28,14 @@ class Postgres:
 
     def run(self, program: str, *words: str) -> bytes:
         """Runs a client, such as `psql` or `pg_dump`, and returns its output."""
-        command = [self.programs / program, "-h", self.directory, "-U", "postgres", *words]
+        command = [
+            f"{self.programs}/{program}",
+            "-h",
+            str(self.directory),
+            "-U",
+            "postgres",
+            *words,
+        ]
         return subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout
 
     def new_database(self) -> str:
@@ -49,7 +57,7 @@ def running(programs: Path) -> Iterator[Postgres]:
             os.chown(directory, user, -1)
 
         def run(program: str, *words: str) -> None:
-            command = [programs / program, "-D", f"{directory}/data", *words]
+            command = [f"{programs}/{program}", "-D", f"{directory}/data", *words]
             subprocess.run(command, check=True, user=user, cwd=directory, stdout=subprocess.DEVNULL)
 
         run("initdb", "--no-sync", "--auth=trust", "-U", "postgres", "-E", "UTF8", "--locale=C")

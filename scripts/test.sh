@@ -2,7 +2,7 @@
 # Tests a change. Ends when a stage has failed.
 #
 #   test.sh                   format, lints, quick tests, smoke run, examples
-#   test.sh --all             what CI runs: every test, and one short scenario of each kind
+#   test.sh --all             what CI runs: the slow tests too, and one short scenario of each kind
 #   test.sh --long [STAGE…]   the long forms and the searches [all of them]
 #
 # PYTHONS names interpreters for the tests of the Python package [python3].
@@ -10,7 +10,7 @@
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
 
-long_stages=(searches old-data known-bugs worlds nemesis mishaps upgrades effects archive shop tpcc workflows live judges tables-damage data cinema static chart)
+long_stages=(searches old-data releases known-bugs worlds nemesis mishaps upgrades effects archive shop tpcc workflows live judges tables-damage data cinema static chart)
 
 usage() {
   sed -n '4,6s/^#   //p' "$0"
@@ -140,10 +140,12 @@ earlier_release() {
 tests() { # [PART_OF_A_NAME…]
   local profile=default filter=(--skip slow_) PATH=$PATH
   [[ -z $all ]] || profile=all filter=()
+  # They take minutes of CPU, the first one for a build of its own. Stages of --long run them.
+  ((${#long[@]} > 0)) || filter+=(--skip slow_upgrade:: --skip slow_thousand_kinds_of_damage --skip slow_simultaneous_joins)
   # They start Python thousands of times, and must work without any package.
   python3 -m venv --without-pip "$work/python" 2>/dev/null && PATH=$work/python/bin:$PATH
   if cargo nextest --version >/dev/null 2>&1; then
-    linted nextest run --profile "$profile" --cargo-quiet "$@"
+    RUSTC_WORKSPACE_WRAPPER=$compiler cargo nextest run --workspace --locked --profile "$profile" --cargo-quiet -- "${filter[@]}" "$@"
   else
     RUST_TEST_THREADS=${RUST_TEST_THREADS:-8} RUSTC_WORKSPACE_WRAPPER=$compiler \
       cargo test --workspace --locked --quiet --no-fail-fast -- "${filter[@]}" "$@"
@@ -229,7 +231,6 @@ preparations() {
   stage scripts scripts
   stage python-tools python_tools
   stage python-lints scripts/checks/python.sh lint
-  [[ -z $all ]] || stage earlier-release earlier_release
 }
 
 examples() {
@@ -308,7 +309,7 @@ static_file() {
 
 long_form() { # STAGE
   case $1 in
-    searches) tests core_simulation:: damage:: slow_simulated_clusters decoders ;;
+    searches) tests core_simulation:: damage:: slow_simulated_clusters slow_simultaneous_joins decoders ;;
     old-data) ALL_RELEASES=1 tests releases:: ;;
     known-bugs) "$bin/mutants" ci ;;
     worlds)
@@ -318,6 +319,7 @@ long_form() { # STAGE
     nemesis) BIN=$bin scripts/scenarios/nemesis.sh --long ;;
     mishaps) scenario mishaps 180 ;;
     upgrades) scenario upgrades 20 ;;
+    releases) earlier_release && tests slow_upgrade:: ;;
     effects) scenario effects 3000 --seconds 120 ;;
     archive) scenario archive 2 --seconds 3 ;;
     shop) scenario shop 120 && scenario invoices 16 && scenario shop 0 --upgrades 1 --moments 5 --from 9c647e73 ;;
@@ -325,7 +327,7 @@ long_form() { # STAGE
     workflows) scenario workflows 10000 600 && scenario long_workflow && scenario proof 100000 ;;
     live) scenario live 180 --changes 1000 ;;
     judges) judges ;;
-    tables-damage) scenario tables_damage 10 ;;
+    tables-damage) tests slow_thousand_kinds_of_damage && scenario tables_damage 10 ;;
     data) scenario data 200 ;;
     cinema) scenario cinema --seconds 5 --late-ms 1000 ;;
     static) static_file && BIN=$target/release scripts/scenarios/smoke.sh && bin=$target/release containers ;;

@@ -7,13 +7,14 @@ use proof::world::{Feature, Plan, PlantedBug, run};
 
 /// Simulated seconds with faults in each run. The program `simulate` runs longer ones.
 const CHAOS_SECONDS: u64 = 40;
+const SEEDS: u64 = 250;
 /// Every kind of fault must have happened after this many seeds.
 const MOST_SEEDS: u64 = 200;
 /// The longest test shares the cores with all others. In one thread, it would end minutes after them.
 const THREADS: u64 = 4;
 
-/// Runs a fifth of `SEEDS`, and then more seeds until every kind of fault has taken effect. Rare
-/// coincidences need the longer runs of `simulate`, which requires them too.
+/// Runs a fifth of `SEEDS`. Unless that is lowered, as in CI, it then runs more seeds until every kind of fault has
+/// taken effect. Rare coincidences need the longer runs of `simulate`, which requires them too.
 #[test]
 fn slow_simulated_clusters_survive_all_faults() {
     let survive = |seed| {
@@ -24,7 +25,9 @@ fn slow_simulated_clusters_survive_all_faults() {
         })
     };
     let (mut seed, mut answered, mut coverage) = (0, 0, Coverage::default());
-    while seed < seed_count(250) / 5 || !coverage.missing_faults().is_empty() && seed < MOST_SEEDS {
+    let is_search = seed_count(SEEDS) >= SEEDS;
+    let is_lacking = |coverage: &Coverage| is_search && !coverage.missing_faults().is_empty();
+    while seed < seed_count(SEEDS) / 5 || is_lacking(&coverage) && seed < MOST_SEEDS {
         let reports = std::thread::scope(|scope| {
             let threads: Vec<_> = (seed + 1..=seed + THREADS)
                 .map(|seed| scope.spawn(move || survive(seed)))
@@ -41,7 +44,7 @@ fn slow_simulated_clusters_survive_all_faults() {
         }
     }
     let missing = coverage.missing_faults();
-    assert!(missing.is_empty(), "never happened: {missing:?}\n{coverage}");
+    assert!(!is_lacking(&coverage), "never happened: {missing:?}\n{coverage}");
     assert!(answered > 400 * seed, "only {answered} operations");
 }
 

@@ -1,4 +1,4 @@
-//! The leader runs entries in one transaction, and notes their [writes](crate::tables::sql::writes). The transaction
+//! The leader runs entries in one transaction, and notes their [writes](crate::tables::sql::Writes). The transaction
 //! stays open until the log says whether they count, so nobody sees a run that does not.
 //!
 //! Each run is a savepoint. An exception or a timeout is a result, at the price of a refusal. The death of

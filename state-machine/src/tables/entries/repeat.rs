@@ -1,4 +1,4 @@
-//! Each copy executes the [writes](crate::tables::sql::writes) of committed results, without the program and
+//! Each copy executes the [writes](crate::tables::sql::Writes) of committed results, without the program and
 //! without a time limit: the client may have its answer, so they are no longer this node's choice.
 //!
 //! The leader commits its open transaction instead, if that has exactly these writes.
