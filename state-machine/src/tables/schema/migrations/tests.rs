@@ -342,7 +342,7 @@ fn trap_in_a_new_migration_is_refused_from_level_13_on() {
             EDITIONS_LEVEL,
             None,
             vec![check],
-            "Write CAST(decimal_sub(a, b) AS TEXT) COLLATE decimal",
+            "Write CAST(decimal_sub(a, b) AS TEXT) COLLATE decimal. If",
         ),
         (EDITIONS_LEVEL - 1, None, vec![check], "ok"),
         (EDITIONS_LEVEL, None, vec![serial], "ok"),

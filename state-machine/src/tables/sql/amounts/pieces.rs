@@ -190,7 +190,8 @@ impl<'a> Group<'a> {
             token.text == "(" && it.is_single() && it.is_name() && !it.is(BEFORE_VALUE)
         };
         let head = self.pieces.pop_if(is_call).map_or(token, |it| it.first);
-        let is_inner = self.is_inner || head.text != "(";
+        // A check gives no value to the definition around it.
+        let is_inner = (self.is_inner || head.text != "(") && !head.is(&["CHECK"]);
         let clause = if self.clause == Clause::Conflict { Clause::Conflict } else { Clause::Other };
         Self {
             head: Some(head),
