@@ -2,13 +2,14 @@
 //!
 //! The old cluster may have continued after its state was saved. Its clients then hold indexes
 //! (`ETag`s, positions of watches) that must not get another meaning. A log has no gaps, so the jump
-//! is a snapshot of the whole loaded state, under a new index. That costs a second copy.
+//! is a snapshot of the whole loaded state, under a new index. A saved file is such a state, so its only
+//! copy is the jump. After a log, the jump costs a further copy.
 //!
 //! The *origin* is the id of the first cluster. State machines get it, because it seeds their
 //! random numbers. Snapshots carry it, so a new node attaches its state machine only after its
 //! first entry or snapshot.
 //!
-//! The file `jump` exists from `--load` until the jump. Integers are little-endian:
+//! The file `jump` exists from the `--load` of a log until the jump. Integers are little-endian:
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
@@ -27,11 +28,12 @@ use protocol::machine::versions::LOADED_LINK;
 use super::tasks::FatalError;
 use super::{RunError, StorageOptions, Stored};
 use crate::archive;
-use crate::consensus::{Index, LogId, SnapshotMeta};
+use crate::consensus::{Index, LogId, Membership, SnapshotMeta};
 use crate::membership::identity::{DataDir, IdentityError};
-use crate::session::Sessions;
+use crate::session::{SessionTable, Sessions};
 use crate::settings::Config;
-use crate::wal::Disk;
+use crate::snapshots::storage::{SnapshotReader, Store};
+use crate::wal::{Disk, Wal};
 
 const FILE: &str = super::JUMP_FILE;
 /// Indexes stay below 2^53, so that they are exact in JavaScript. This is in the year 2184, and
@@ -76,6 +78,14 @@ impl Jump {
         written.map_err(|source| IdentityError::Io { path, source })
     }
 
+    pub(super) fn remove(data_dir: &DataDir, disk: &dyn Disk) -> Result<(), IdentityError> {
+        let path = data_dir.path().join(FILE);
+        match disk.remove(&path).and_then(|()| disk.sync_dir(data_dir.path())) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(|source| IdentityError::Io { path, source }),
+        }
+    }
+
     fn encode(self) -> Vec<u8> {
         let mut bytes = [&self.after.0.to_le_bytes()[..], &self.origin.to_le_bytes()].concat();
         bytes.extend(self.first.into_iter().flat_map(|first| first.0.to_le_bytes()));
@@ -111,42 +121,64 @@ pub(super) fn attempt(
     let Stored { mut wal, store, session_table, .. } = Stored::open(disk, &options)?;
     let whole = store.newest().filter(|newest| newest.meta.last.index >= jump.after);
     let Some((whole, session_table)) = whole.zip(session_table) else { return Ok(Some(jump)) };
-    let clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let next = wal.last().index.next();
-    let index =
-        jump.first.map_or_else(|| new_index(clock, wal.last().index), |first| first.max(next));
-    if jump.first.is_none()
-        && (index == next || clock < Duration::from_millis(session_table.time_ms()))
-    {
-        tracing::warn!(
-            "the clock is behind that of the old cluster, so old ETags and log positions may be used \
-             again. If this clock is wrong, set it, and load again"
-        );
-    }
-    let mut sessions = Sessions::from_table(session_table);
-    sessions.advance(index);
-    sessions.compacted(index);
-    // The old cluster may have performed them, or may still run.
-    sessions.hold_effects();
-    let state = store.read(&whole)?;
-    let last = LogId::new(wal.last().term, index);
-    let meta = SnapshotMeta { last, membership_index: index, ..whole.meta };
-    store.copy_state(state, &meta, cluster, &sessions.session_table().encode())?;
-    wal.compact(&meta).map_err(FatalError::from)?;
-    // A loaded file has none.
+    let (state, end) = (store.read(&whole)?, wal.last());
+    let whole = Whole { state, session_table, membership: whole.meta.membership, end };
+    whole.jump(jump.first, &mut wal, &store, cluster)?;
     let link = data_dir.path().join(LOADED_LINK);
     if let Ok(source) = fs::read_link(&link) {
         archive::remove_restored(&source);
     }
     drop(fs::remove_file(link));
-    let path = data_dir.path().join(FILE);
-    let removed = disk.remove(&path).and_then(|()| disk.sync_dir(data_dir.path()));
-    removed.map_err(|source| IdentityError::Io { path, source })?;
-    if sessions.holds_effects() {
-        tracing::info!("effects of the program are held until `outrigger effects resume`");
-    }
-    tracing::info!(old = jump.after.0, new = index.0, "the loaded log continues at a new index");
+    Jump::remove(data_dir, &**disk)?;
     Ok(None)
+}
+
+/// A state that has all entries of the old cluster.
+pub(super) struct Whole {
+    pub(super) state: SnapshotReader,
+    pub(super) session_table: SessionTable,
+    /// Of the new cluster.
+    pub(super) membership: Membership,
+    /// The last entry that has an old index.
+    pub(super) end: LogId,
+}
+
+impl Whole {
+    /// Copies it under the new index, and lets the log continue there. `first`: see [`FIRST_INDEX_VARIABLE`].
+    pub(super) fn jump(
+        self,
+        first: Option<Index>,
+        wal: &mut Wal,
+        store: &Store,
+        cluster: u128,
+    ) -> Result<(), RunError> {
+        let Self { state, session_table, membership, end } = self;
+        let clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let next = end.index.next();
+        let index = first.map_or_else(|| new_index(clock, end.index), |first| first.max(next));
+        if first.is_none()
+            && (index == next || clock < Duration::from_millis(session_table.time_ms()))
+        {
+            tracing::warn!(
+                "the clock is behind that of the old cluster, so old ETags and log positions may be used \
+                 again. If this clock is wrong, set it, and load again"
+            );
+        }
+        let mut sessions = Sessions::from_table(session_table);
+        sessions.advance(index);
+        sessions.compacted(index);
+        // The old cluster may have performed them, or may still run.
+        sessions.hold_effects();
+        let last = LogId::new(end.term, index);
+        let meta = SnapshotMeta { last, membership, membership_index: index };
+        store.copy_state(state, &meta, cluster, &sessions.session_table().encode())?;
+        wal.compact(&meta).map_err(FatalError::from)?;
+        if sessions.holds_effects() {
+            tracing::info!("effects of the program are held until `outrigger effects resume`");
+        }
+        tracing::info!(old = end.index.0, new = index.0, "the loaded log continues at a new index");
+        Ok(())
+    }
 }
 
 /// `clock`: time since 1970. No cluster keeps up one entry in each microsecond, so the clock is also

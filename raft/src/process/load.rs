@@ -1,5 +1,5 @@
 //! `--load`: a new cluster that begins with a saved state, or with the data of a node whose cluster
-//! has lost most of its nodes. The copy has the old indexes, until its log [jumps](super::jump).
+//! has lost most of its nodes. The copy of a log has the old indexes, until it [jumps](super::jump).
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -9,7 +9,7 @@ use std::{fs, io};
 use protocol::internal::later_effects;
 use protocol::machine::versions::LOADED_LINK;
 
-use super::jump::{FIRST_INDEX_VARIABLE, Jump};
+use super::jump::{FIRST_INDEX_VARIABLE, Jump, Whole};
 use super::stored::Stored;
 use super::{RunError, StorageOptions};
 use crate::consensus::{
@@ -76,15 +76,17 @@ pub(super) fn load(
         Saved::of_file(source)?
     };
     let first = std::env::var(FIRST_INDEX_VARIABLE).ok().and_then(|it| it.parse().ok()).map(Index);
-    if let Some(first) = first.filter(|first| *first <= saved.last()) {
+    let last = saved.last();
+    if let Some(first) = first.filter(|first| *first <= last.index) {
         let reason =
-            format!("it ends at index {}, so --first-index {first} is too low", saved.last());
+            format!("it ends at index {}, so --first-index {first} is too low", last.index);
         Err(io::Error::other(reason))
             .during("continue", source)
             .map_err(|error| RunError::Load { file: source.to_owned(), source: error.into() })?;
     }
     if identity.cluster.is_some() {
         data_dir.clear()?;
+        Jump::remove(data_dir, &**disk)?;
     }
     let options = StorageOptions::of(config, data_dir);
     let ((log, found), store) = (options.open_log(disk)?, options.open_snapshots(disk)?);
@@ -103,10 +105,12 @@ pub(super) fn load(
     };
     let origin = saved.origin;
     store.set_origin(origin);
-    let last = saved.write(log, &store, cluster, &membership)?;
+    let is_jump_due = saved.write(log, &store, cluster, &membership, first)?;
     link_to_source(source, data_dir)?;
     keep_later_effects(source, data_dir)?;
-    Jump { after: last.index, origin, first }.write(data_dir, &**disk)?;
+    if is_jump_due {
+        Jump { after: last.index, origin, first }.write(data_dir, &**disk)?;
+    }
     data_dir.finish_bootstrap()?;
     tracing::info!(
         source = %source.display(), cluster = format_args!("{cluster:032x}"), %last,
@@ -154,9 +158,9 @@ struct SavedSnapshot {
 }
 
 impl Saved {
-    fn last(&self) -> Index {
-        let of_log = self.log.as_ref().map(|(log, _)| log.last().index);
-        of_log.or(self.snapshot.as_ref().map(|it| it.last.index)).unwrap_or_default()
+    fn last(&self) -> LogId {
+        let of_log = self.log.as_ref().map(|(log, _)| log.last());
+        of_log.or(self.snapshot.as_ref().map(|it| it.last)).unwrap_or_default()
     }
 
     fn of_file(file: &Path) -> Result<Self, RunError> {
@@ -212,27 +216,32 @@ impl Saved {
     }
 
     /// Writes the snapshot, and the entries after it, for a cluster with this membership. Returns
-    /// the last entry.
+    /// whether they have their old indexes.
     fn write(
         self,
         mut log: Wal,
         store: &Store,
         cluster: u128,
         membership: &Membership,
-    ) -> Result<LogId, RunError> {
+        first: Option<Index>,
+    ) -> Result<bool, RunError> {
         if let Some(SavedSnapshot { last, session_table, state }) = self.snapshot {
             let membership = membership.clone();
-            let meta = SnapshotMeta { last, membership, membership_index: last.index };
-            store.copy_state(state, &meta, cluster, &session_table.encode())?;
-            log.compact(&meta).map_err(FatalError::from)?;
+            if self.log.is_none() {
+                let whole = Whole { state, session_table, membership, end: last };
+                whole.jump(first, &mut log, store, cluster)?;
+            } else {
+                let meta = SnapshotMeta { last, membership, membership_index: last.index };
+                store.copy_state(state, &meta, cluster, &session_table.encode())?;
+                log.compact(&meta).map_err(FatalError::from)?;
+            }
         }
         let hard_state = Some(HardState { term: self.term, vote: None });
-        let first = Persist { batch: BatchNo(1), hard_state, ..Persist::default() };
-        log.append(&[first]).map_err(FatalError::from)?;
-        if let Some((mut old, _lock)) = self.log {
-            copy_entries(&mut old, &mut log, membership)?;
-        }
-        Ok(log.last())
+        let vote = Persist { batch: BatchNo(1), hard_state, ..Persist::default() };
+        log.append(&[vote]).map_err(FatalError::from)?;
+        let Some((mut old, _lock)) = self.log else { return Ok(false) };
+        copy_entries(&mut old, &mut log, membership)?;
+        Ok(true)
     }
 }
 
@@ -370,6 +379,29 @@ mod tests {
             assert!(wal.last().index > Index(1 << 50));
             assert_eq!((store.all().len(), store.origin()), (1, Some(7)));
         }
+    }
+
+    #[test]
+    fn only_copy_of_a_saved_file_has_the_new_index() {
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk);
+        let root = tempfile::tempdir().unwrap();
+        let (old, new) = (root.path().join("old"), root.path().join("new"));
+        write_node(&old, &disk, Some(5));
+        let file = fs::read_dir(old.join("raft/snapshots")).unwrap().next().unwrap().unwrap();
+        let config = config(&new);
+        let mut data_dir = DataDir::open(&new.join("raft")).unwrap();
+        // The first two have crashed before the node has started.
+        for source in [old, file.path(), file.path()] {
+            load(&config, &source, NodeInfo::default(), &mut data_dir, &disk).unwrap();
+        }
+        assert_eq!(Jump::read(&data_dir).unwrap(), None);
+        let Stored { restored, store, .. } =
+            Stored::open(&disk, &StorageOptions::of(&config, &data_dir)).unwrap();
+        assert!(restored.last.index > Index(1 << 50));
+        assert_eq!((restored.last.term, restored.hard_state.term), (Term(3), Term(3)));
+        let [only] = &store.all()[..] else { panic!("{:?}", store.all()) };
+        assert_eq!((only.meta.last, store.origin()), (restored.last, Some(7)));
+        assert_eq!(only.meta.membership.voters, [data_dir.identity().node].into());
     }
 
     #[test]
