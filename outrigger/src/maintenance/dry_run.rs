@@ -75,7 +75,7 @@ async fn run(
     history: History,
     terms: Terms,
 ) -> Result<(), Objection> {
-    let history = spawn_blocking(move || history.with_earlier(ENTRIES)).await;
+    let history = spawn_blocking(move || history.with_earlier(ENTRIES, ENOUGH_COMMANDS)).await;
     let history = history.map_err(|panic| Objection::Unusable(panic.to_string()))?;
     let (mut findings, end) = (Findings::new(terms.limit), history.end);
     let (mut present, mut commands) = (None, Vec::new());

@@ -83,13 +83,19 @@ impl History {
     }
 
     /// Goes back from snapshot to snapshot, until it has so many entries. It still ends where it has ended.
-    pub(super) fn with_earlier(mut self, wanted: usize) -> Self {
+    ///
+    /// An entry can write much more than it weighs, and both versions would write that again. So with `enough`
+    /// commands, it does not go back to a much smaller state.
+    pub(super) fn with_earlier(mut self, wanted: usize, enough: usize) -> Self {
         let earliest = Index(self.source.status.first_index.saturating_sub(1));
+        let bytes_of = |snapshot: Option<&StoredSnapshot>| snapshot.map_or(0, |it| it.bytes);
+        let least_bytes = bytes_of(self.snapshot.as_ref()).saturating_sub(MAX_ENTRY_BYTES as u64);
         while self.entries.len() < wanted && self.is_complete() {
             let start = self.start().index;
             let snapshot =
                 self.source.store.all().into_iter().rfind(|it| it.meta.last.index < start);
-            let is_usable = (earliest..start).contains(&last_of(snapshot.as_ref()).index);
+            let is_usable = (earliest..start).contains(&last_of(snapshot.as_ref()).index)
+                && (bytes_of(snapshot.as_ref()) >= least_bytes || self.commands() < enough);
             // The node may have deleted the snapshot meanwhile.
             match is_usable.then(|| Self::between(self.source.clone(), snapshot, self.end)) {
                 Some(Ok(longer)) if longer.is_complete() && longer.runs.is_some() => self = longer,
