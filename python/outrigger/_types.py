@@ -22,6 +22,7 @@ from ._survey import Survey, is_field
 
 _encode = msgspec.json.Encoder(enc_hook=as_output).encode
 read_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_SIMPLE = {int, str, bool, type(None)}  # Each value of such a type arrives as it is.
 _RESULT = "return"  # No argument has this name.
 
 
@@ -185,7 +186,8 @@ class Function:
         args = msgspec.structs.asdict((self._args_from_text if from_text else self._args).decode(json))
         for name, model in self._models.items():
             args[name] = model.read(args[name], by_name) if len(args[name]) else self.defaults[name]()
-        if b"nan" in (text := bytes(json).lower()) or b"inf" in text or b"\\u" in text:
+        # With bytes, `in` raises and catches an exception inside.
+        if max(map(bytes(json).lower().find, (b"nan", b"inf", b"\\u"))) >= 0:
             check_finite(args)
         if self._constrained:  # As in pydantic, a default is not checked.
             for name in self._constrained.keys() & read_members(json).keys():
@@ -198,6 +200,8 @@ class Function:
 
     def write_result(self, result: Any, is_exact: bool = True) -> bytes:
         """`is_exact`: with the fields of the declared type, and no others."""
+        if type(result) is self.declared_result and type(result) in _SIMPLE:
+            return encode(result)
         try:
             if self._result_model:
                 if b"null" in (json := self._result_model.write_result(result)):

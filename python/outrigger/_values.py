@@ -120,7 +120,9 @@ values_with = functools.cache(Values)  # There are few kinds, and each command n
 
 
 def rows_from_sql(rows: list[list[Any]]) -> list[tuple[Any, ...]]:
-    has_special = rows and dict in map(type, itertools.chain.from_iterable(rows))
+    if len(rows) < 2:
+        return [from_sql(rows[0])] if rows else []
+    has_special = dict in map(type, itertools.chain.from_iterable(rows))
     return [*map(from_sql if has_special else tuple, rows)]
 
 
