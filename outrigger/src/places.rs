@@ -15,6 +15,7 @@ use anyhow::{Result, anyhow, bail};
 use bucket::{Address, Bucket, Download, KEY_VARIABLE, Secrets, unseal};
 use protocol::client::archive::Point;
 use protocol::client::overview::size_text;
+use protocol::large_file::Paced;
 use protocol::settings::environment;
 use raft::archive::{Archive, ArchiveError, Catalogue, Shelf};
 
@@ -147,9 +148,9 @@ pub(crate) fn backup_file(place: &Path, copy: &Path) -> Result<PathBuf> {
         content => content.map_err(io::Error::from),
     };
     let fetch = || {
-        let mut file =
+        let file =
             File::options().write(true).create(true).truncate(true).mode(0o600).open(copy)?;
-        io::copy(&mut Counted(content?), &mut file)
+        Paced::copy(Counted(content?), &file)
     };
     fetch().map_err(|error| anyhow!("cannot fetch {}: {error}", place.display()))?;
     Ok(copy.to_owned())

@@ -16,7 +16,7 @@ use protocol::compat::MachineState;
 use protocol::keys::KEY_FILE;
 use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
 use protocol::settings::Program;
-use protocol::wall_clock_ms;
+use protocol::{large_file, wall_clock_ms};
 use raft::archive::{Archive, Restored};
 use raft::process::SCRATCH_VARIABLE;
 use raft_client::{Client, Credentials, KeyFile, Options};
@@ -169,7 +169,7 @@ pub(crate) struct Scratch {
     /// Whether it was asked for a time after the last entry of the archive.
     pub(crate) is_after_end: bool,
     pub(crate) endpoint: String,
-    _directory: TempDir,
+    directory: TempDir,
 }
 
 impl Scratch {
@@ -215,7 +215,7 @@ impl Scratch {
             moment,
             is_after_end,
             endpoint: String::new(),
-            _directory: directory,
+            directory,
         };
         for program in [Program::StateMachine, Program::Raft] {
             let mut command = scratch.node.command(program)?;
@@ -313,6 +313,8 @@ impl Drop for Scratch {
                 drop(child.wait());
             }
         }
+        // The test of a backup leaves several copies of the data on the leader's disk.
+        drop(large_file::remove_all(self.directory.path()));
     }
 }
 

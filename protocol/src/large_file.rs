@@ -1,11 +1,14 @@
-//! Deletes large files without stalling the disk.
+//! Writes and deletes large files without stalling the disk.
+//!
+//! The kernel collects gigabytes in its cache, and then writes them in one burst, for whose end the syncs of
+//! the log must wait. So a large file is [synced in steps](Paced), even if it need not be durable.
 //!
 //! A file system that tells its disk about free space does so for a whole file at once. For gigabytes,
 //! the syncs of the log then wait longer than an election timeout. So the name goes at once, and the
 //! content in steps, when no reader has the file any more.
 
 use std::fs::{self, File, TryLockError};
-use std::io;
+use std::io::{self, BufReader, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::thread;
@@ -14,9 +17,48 @@ use std::time::{Duration, Instant};
 /// Smaller files go at once. The log deletes many segments together, so they count as large.
 const LARGE_BYTES: u64 = 32 << 20;
 const STEP_BYTES: u64 = 4 << 20;
-/// After each step, the disk is left alone for this many times as long.
+const COPY_BYTES: usize = 256 << 10;
+/// After each step of a removal, the disk is left alone for this many times as long.
 const REST_FACTOR: u32 = 3;
 const MAX_REST: Duration = Duration::from_millis(200);
+
+/// Syncs a file after each few megabytes, but not at its end.
+#[derive(Debug)]
+pub struct Paced<'a> {
+    file: &'a File,
+    /// `None` for a pipe or a device, which cannot be synced.
+    unsynced_bytes: Option<u64>,
+}
+
+impl<'a> Paced<'a> {
+    /// Writes at the present position of this file.
+    pub fn new(file: &'a File) -> Self {
+        Self { file, unsynced_bytes: file.metadata().is_ok_and(|it| it.is_file()).then_some(0) }
+    }
+
+    /// Like [`io::copy`].
+    ///
+    /// # Errors
+    /// A read, a write or a sync fails.
+    pub fn copy(from: impl Read, to: &'a File) -> io::Result<u64> {
+        io::copy(&mut BufReader::with_capacity(COPY_BYTES, from), &mut Self::new(to))
+    }
+}
+
+impl Write for Paced<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let Some(unsynced) = &mut self.unsynced_bytes else { return self.file.write(bytes) };
+        if *unsynced >= STEP_BYTES {
+            self.file.sync_data()?;
+            *unsynced = 0;
+        }
+        self.file.write(bytes).inspect(|written| *unsynced += *written as u64)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
 
 /// Keeps the content of a file while it is open, even if it is [removed](remove).
 ///
@@ -91,6 +133,29 @@ mod tests {
             assert!(began.elapsed() < Duration::from_mins(1), "the file keeps its content");
             thread::yield_now();
         }
+    }
+
+    #[test]
+    fn large_file_is_synced_in_steps() {
+        let file = tempfile::tempfile().unwrap();
+        let (mut paced, piece) = (Paced::new(&file), vec![7; COPY_BYTES]);
+        let mut most = None;
+        for _ in 0..40 {
+            paced.write_all(&piece).unwrap();
+            most = most.max(paced.unsynced_bytes);
+        }
+        assert_eq!(most, Some(STEP_BYTES));
+        assert_eq!(file.metadata().unwrap().len(), 40 * COPY_BYTES as u64);
+    }
+
+    #[test]
+    fn pipe_takes_a_large_copy() {
+        let (mut reader, writer) = io::pipe().unwrap();
+        let read = thread::spawn(move || io::copy(&mut reader, &mut io::sink()).unwrap());
+        let pipe = File::from(std::os::fd::OwnedFd::from(writer));
+        assert_eq!(Paced::copy(io::repeat(7).take(LARGE_BYTES), &pipe).unwrap(), LARGE_BYTES);
+        drop(pipe);
+        assert_eq!(read.join().unwrap(), LARGE_BYTES);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! Each source first gives a snapshot: a cluster takes one, a backup is one, and for an archive a scratch node takes one.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -11,6 +11,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
 use protocol::client::log::Moment;
 use protocol::client::overview::size_text;
+use protocol::large_file::{self, Paced};
 use protocol::machine::snapshot::{SnapshotParser, label};
 use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
 use raft::archive::Archive;
@@ -26,9 +27,6 @@ use crate::maintenance::take_snapshot;
 use crate::scratch::{NeedsProgram, Scratch, without_program};
 use crate::supervisor::Programs;
 use crate::{places, sweeper};
-
-/// A node may share the disk, and one burst of writes would hold up the syncs of its log.
-const SYNC_BYTES: usize = 4 << 20;
 
 /// Arguments of `outrigger export`.
 #[derive(Args, Debug)]
@@ -99,7 +97,7 @@ pub(crate) fn read_past(from: &Path, until: Option<Moment>, body: &Path) -> Resu
     } else {
         let copy = body.with_extension("fetched");
         let moment = places::backup_file(from, &copy).and_then(|file| read_snapshot(&file, body));
-        drop(fs::remove_file(copy));
+        drop(large_file::remove(&copy));
         Ok((moment?, false))
     }
 }
@@ -112,9 +110,9 @@ pub(crate) fn read_cluster(cluster: &SourceArgs, body: &Path) -> Result<String> 
     if status.is_ok_and(|it| it.machine_type == KV_TYPE) {
         bail!(ExportError::NoTables);
     }
-    source.take_snapshot(false)?.copy(&source, &mut File::create(&copy)?)?;
+    source.take_snapshot(false)?.copy(&source, &File::create(&copy)?)?;
     let moment = read_snapshot(&copy, body)?;
-    Ok(fs::remove_file(copy).map(|()| moment)?)
+    Ok(large_file::remove(&copy).map(|()| moment)?)
 }
 
 fn read_archive(archive: &Archive, until: Option<Moment>, body: &Path) -> Result<(String, bool)> {
@@ -138,14 +136,9 @@ fn read_snapshot(snapshot: &Path, body: &Path) -> Result<String> {
     let mut piece = next()?;
     let label = piece.as_deref().and_then(label).filter(|(name, _)| name == PROGRAM_TYPE);
     let (_, applied) = label.ok_or(ExportError::NoTables)?;
-    let (mut parser, mut body) = (SnapshotParser::new(PROGRAM_TYPE, applied), File::create(body)?);
-    let mut unsynced = 0;
+    let (mut parser, body) = (SnapshotParser::new(PROGRAM_TYPE, applied), File::create(body)?);
+    let mut body = Paced::new(&body);
     while let Some(bytes) = piece {
-        unsynced += bytes.len();
-        if unsynced > SYNC_BYTES {
-            body.sync_data()?;
-            unsynced = 0;
-        }
         body.write_all(&parser.push(&bytes).map_err(|it| unreadable(&it))?)?;
         piece = next()?;
     }

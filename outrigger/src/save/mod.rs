@@ -191,8 +191,8 @@ impl Save {
                 let bytes = snapshot.copy(source, stream).map_err(failed)?;
                 return Ok((Saved { index, bytes }, output));
             }
-            let mut copy = output.new_copy().map_err(failed)?;
-            let bytes = snapshot.copy(source, copy.as_file_mut()).map_err(failed)?;
+            let copy = output.new_copy().map_err(failed)?;
+            let bytes = snapshot.copy(source, copy.as_file()).map_err(failed)?;
             source::check(copy.path()).map_err(failed)?;
             if has_trial && let Err(reason) = self.try_out(source, copy.path()) {
                 // The fault may be that of the trial, and this the only backup.

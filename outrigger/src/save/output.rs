@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bucket::{Address, Bucket};
+use protocol::large_file::{self, Paced};
 use raft_client::command::upload;
 use tempfile::NamedTempFile;
 use tokio::process::Command;
@@ -95,20 +96,27 @@ impl Output {
     }
 
     pub(super) fn deliver(&mut self, copy: NamedTempFile) -> io::Result<()> {
-        match self {
-            Self::Stream(stream) => io::copy(&mut copy.reopen()?, stream).map(drop),
+        let sent = match self {
+            Self::Stream(stream) => Paced::copy(copy.reopen()?, stream).map(drop),
             Self::File(path) => {
                 copy.as_file().sync_all()?;
                 copy.persist_noclobber(&*path)?;
                 // A directory for backups may not be readable.
-                File::open(directory_of(path)).map_or(Ok(()), |directory| directory.sync_all())
+                return File::open(directory_of(path)).map_or(Ok(()), |it| it.sync_all());
             }
             Self::Command(pipe) => pipe.send(copy.reopen()?),
-            Self::Bucket(folder, name) => {
-                Ok(folder.put(name, copy.reopen()?, copy.as_file().metadata()?.len())?)
-            }
-        }
+            Self::Bucket(folder, name) => folder
+                .put(name, copy.reopen()?, copy.as_file().metadata()?.len())
+                .map_err(Into::into),
+        };
+        discard(copy);
+        sent
     }
+}
+
+/// Like dropping it, but a node may share the disk.
+pub(super) fn discard(copy: NamedTempFile) {
+    drop(large_file::remove(&copy.into_temp_path()));
 }
 
 impl Pipe {

@@ -13,6 +13,7 @@ use protocol::client::backups::BackupNote;
 use protocol::client::health::{MonitorServiceClient, Topic, connect_monitor};
 use protocol::client::operator::{CallError, Operator, Request};
 use protocol::client::schedules::{Schedules, safe_name};
+use protocol::large_file::{self, Paced};
 use protocol::settings::environment;
 use protocol::token::Token;
 use protocol::wire::{Connection, MAX_DEADLINE};
@@ -334,12 +335,13 @@ fn advise(advice: &str, reasons: &[String]) -> anyhow::Error {
 impl Snapshot {
     /// Returns the number of bytes. A node on this machine may have an earlier release, which sends
     /// no snapshots; so its file is read.
-    pub(super) fn copy(&self, source: &Source, to: &mut File) -> io::Result<u64> {
+    pub(super) fn copy(&self, source: &Source, to: &File) -> io::Result<u64> {
         if let Some(node) = source.node_at(&self.endpoint) {
             let path = newest_snapshot_in(&node.directory)?;
-            let mut file = protocol::large_file::kept(File::open(&path)?)?;
-            return check(&path).and_then(|()| io::copy(&mut file, to));
+            let file = large_file::kept(File::open(&path)?)?;
+            return check(&path).and_then(|()| Paced::copy(file, to));
         }
+        let mut to = Paced::new(to);
         runtime()?.block_on(async {
             let (endpoint, mut offset) = (&self.endpoint, 0);
             let node = source.monitor(endpoint).await.map_err(io::Error::other)?;

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use protocol::client::access::Access;
 use protocol::client::archive::VersionFile;
+use protocol::large_file::Paced;
 use protocol::machine::versions::Version;
 use protocol::wall_clock_ms;
 use serde::{Deserialize, Serialize};
@@ -118,7 +119,7 @@ impl<'a> NewFile<'a> {
     /// The disk fails, or is full.
     pub fn write(mut self, to: &mut File) -> io::Result<()> {
         let frame = FrameInfo::new().block_size(BlockSize::Max256KB).block_checksums(true);
-        let mut encoder = FrameEncoder::with_frame_info(frame, to);
+        let mut encoder = FrameEncoder::with_frame_info(frame, Paced::new(to));
         serde_json::to_writer(&mut encoder, &self.header)?;
         encoder.write_all(b"\n")?;
         io::copy(&mut self.content, &mut encoder)?;

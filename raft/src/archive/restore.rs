@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Write;
 use std::ops::RangeInclusive;
 use std::os::unix::fs::OpenOptionsExt;
@@ -16,6 +16,7 @@ use std::sync::Arc;
 use protocol::client::access::Access;
 use protocol::client::archive::{Point, stays_below};
 use protocol::client::log::Moment;
+use protocol::large_file::{self, Paced};
 use protocol::machine::versions::Version;
 
 use super::collecting::stamp_ms;
@@ -60,7 +61,7 @@ pub struct Restored {
 /// Deletes a directory if [`Archive::restore`] has written it.
 pub(crate) fn remove_restored(directory: &Path) {
     if directory.join(MARK).exists() {
-        drop(fs::remove_dir_all(directory));
+        drop(large_file::remove_all(directory));
     }
 }
 
@@ -275,7 +276,8 @@ impl<'a> Node<'a> {
         let disk: Arc<dyn Disk> = Arc::new(RealDisk);
         let mut data_dir = DataDir::open(&directory.join("raft")).map_err(failed(directory))?;
         let (mut backup, path) = (OpenFile::open(archive, &plan.backup)?, directory.join("backup"));
-        let mut plain = File::create(&path).map_err(failed(directory))?;
+        let plain = File::create(&path).map_err(failed(directory))?;
+        let mut plain = Paced::new(&plain);
         backup.copy(|piece| plain.write_all(piece).map_err(failed(directory)))?;
         let open = || SnapshotReader::open(&*disk, &path).map_err(|error| backup.damaged(error));
         let table = open()?.session_table().map_err(|error| backup.damaged(error))?;
@@ -295,7 +297,7 @@ impl<'a> Node<'a> {
         store
             .copy_state(state, &meta, cluster, &sessions.session_table().encode())
             .map_err(failed(directory))?;
-        fs::remove_file(&path).map_err(failed(directory))?;
+        large_file::remove(&path).map_err(failed(directory))?;
         let options = Options {
             segment_bytes: 16 << 20,
             background: false,

@@ -17,6 +17,7 @@ use super::{Archiver, DEFAULT_EVERY};
 use crate::commands::{eprint_line, print, usage};
 use crate::control::pause;
 use crate::places;
+use crate::save::output;
 use crate::save::source::{self, Source};
 use crate::save::{Save, Saved};
 use crate::scratch::{NeedsProgram, Scratch, without_program};
@@ -253,9 +254,9 @@ impl Archiver {
     fn back_up(&self, source: &Source) -> Result<(Saved, u64)> {
         let failed = |error| anyhow!("cannot save to {}: {error}", self.target.place());
         self.check_room()?;
-        let mut copy = self.target.temporary().map_err(failed)?;
+        let copy = self.target.temporary().map_err(failed)?;
         let plain_bytes =
-            source.take_snapshot(false)?.copy(source, copy.as_file_mut()).map_err(failed)?;
+            source.take_snapshot(false)?.copy(source, copy.as_file()).map_err(failed)?;
         source::check(copy.path()).map_err(failed)?;
         let origin = self.progress().origin.clone();
         let file = NewFile::of_backup(&origin, copy.path()).map_err(failed)?;
@@ -265,7 +266,9 @@ impl Archiver {
         }
         // Without them, it would begin a new span.
         self.wait_for_entries(index);
-        Ok((Saved { index, bytes: self.target.store(file)? }, plain_bytes))
+        let stored = self.target.store(file);
+        output::discard(copy);
+        Ok((Saved { index, bytes: stored? }, plain_bytes))
     }
 
     /// Restores the backup of this entry, and the entry before it.

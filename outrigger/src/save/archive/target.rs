@@ -13,7 +13,7 @@ use raft::archive::{Archive, Catalogue, NewFile};
 use tempfile::{NamedTempFile, TempDir};
 
 use crate::commands::{eprint_line, usage};
-use crate::save::output::{Output, Pipe};
+use crate::save::output::{self, Output, Pipe};
 use crate::save::{Save, schedule};
 use crate::{places, sweeper};
 
@@ -109,7 +109,9 @@ impl Target {
             file.write(copy.as_file_mut())?;
             let bytes = copy.as_file().metadata()?.len();
             if let Way::Bucket(_, folder) = &self.way {
-                return Ok(folder.put(&name.to_string(), copy.reopen()?, bytes).map(|()| bytes)?);
+                let sent = folder.put(&name.to_string(), copy.reopen()?, bytes);
+                output::discard(copy);
+                return Ok(sent.map(|()| bytes)?);
             } else if let Way::Pipe(line, timeout) = &self.way {
                 Pipe { line: line.clone(), name: name.to_string(), timeout: *timeout }
                     .send(copy.reopen()?)?;

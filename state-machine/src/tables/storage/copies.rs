@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 
 use protocol::internal::system::punch_hole;
-use protocol::large_file;
+use protocol::large_file::{self, Paced};
 use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
 
@@ -199,8 +199,8 @@ impl Storage {
         let (mut tables, kept) = (self.pin_snapshot(), path.with_file_name(DIFFERED));
         let temporary = path.with_file_name(format!("{TEMPORARY}{DIFFERED}"));
         let mut keep = move || {
-            let mut copy = File::create(&temporary)?;
-            let written = io::copy(&mut tables, &mut copy)
+            let copy = File::create(&temporary)?;
+            let written = Paced::copy(&mut tables, &copy)
                 .and_then(|bytes| copy.set_len(bytes - KIND.len() as u64))
                 .and_then(|()| copy.sync_all())
                 .and_then(|()| fs::rename(&temporary, &kept));
