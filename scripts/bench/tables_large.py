@@ -58,6 +58,7 @@ class Bench:
     def __init__(self, run: Run) -> None:
         self.run, self.program = run, run.root / "app/orders.py"
         self.cluster = Cluster(run, run.given.nodes, dev="data")
+        self.backup = str(run.root / "backup")
         self.waits: list[float] = []
         self.writes = True
         self.pids: dict[str, list[int]] = {}
@@ -84,7 +85,11 @@ class Bench:
         return (self.leader.data / "machine/tables/tables.sqlite").stat().st_size
 
     def written(self) -> int:
-        return sum(number_in(pid, "io", "write_bytes") for pids in self.pids.values() for pid in pids)
+        """By the nodes, their supervisor, and the commands that have ended."""
+        pids = {pid for pids in self.pids.values() for pid in pids}
+        pids |= {number_in(pid, "status", "PPid") for pid in pids}
+        of_commands = 512 * resource.getrusage(resource.RUSAGE_CHILDREN).ru_oublock
+        return of_commands + sum(number_in(pid, "io", "write_bytes") for pid in pids)
 
     def fill(self, megabytes: int) -> None:
         # At this speed, the disk can stall a node, which then hands over.
@@ -152,16 +157,30 @@ class Bench:
         self.find_processes()
         until("the new node works", lambda: nodes[-1].status().get("state_machine") == "attached", LIMIT_S)
 
+    def back_up(self) -> None:
+        if not self.run.given.archive:
+            self.succeed("save", self.backup)
+            return
+        log = self.run.root / "save.log"
+        save = [self.run.given.outrigger, "save", f"--data={self.cluster.dev}", "--archive", self.backup]
+        archiver = self.run.start_server("save", save, lambda: True)
+        until("a backup is tested", lambda: "Saved and tried" in log.read_text() or archiver.poll(), LIMIT_S)
+        if archiver.poll():
+            fail("save --archive")
+        archiver.terminate()
+        archiver.wait()
+
     def restore(self) -> None:
-        """Lets one new node begin with a backup."""
-        backup, self.writes = str(self.run.root / "backup"), False
+        """Lets one new node begin with the backup."""
+        self.writes = False
         self.note_memory()
         self.succeed("stop")
         shutil.rmtree(self.run.root / "data")
-        self.cluster, began = Cluster(self.run, 1, dev="restored"), time.monotonic()
-        self.start("--load", backup)
+        self.cluster, self.pids = Cluster(self.run, 1, dev="restored"), {}
+        began, before = time.monotonic(), self.written()
+        self.start("--load", self.backup)
         until("the node answers", lambda: self.leader.post("call/place", '{"count": 1}'), LIMIT_S)
-        share = self.written() / self.size()
+        share = (self.written() - before) / self.size()
         self.run.say(f"a restore: {time.monotonic() - began:.1f} s, {share:.1f} times the data written")
 
 
@@ -169,6 +188,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--megabytes", type=int, default=1000)
     parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--archive", action="store_true", help="back up into an archive, with its restore test")
     parser.add_argument("--package", default=REPOSITORY / "python", help="the directory with our Python package")
     with begin(parser, "tables-large", "release") as run:
         bench = Bench(run)
@@ -184,7 +204,7 @@ def main() -> None:
         bench.measure("a new node", bench.add_node, copies=1)
         bench.measure("a rollback", lambda: bench.succeed("rollback"), copies=1)
         bench.measure("kill -9 of the leader's program", lambda: kill(programs_of(leader.pids("state-machine"))))
-        bench.measure("a backup", lambda: bench.succeed("save", str(run.root / "backup")), copies=1)
+        bench.measure("a backup", bench.back_up, copies=1)
         bench.restore()
         bench.note_memory()
         bench.memory_mb["a command"] = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss * 1024 / 1e6
