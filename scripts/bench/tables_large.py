@@ -176,7 +176,7 @@ class Bench:
         self.note_memory()
         self.succeed("stop")
         shutil.rmtree(self.run.root / "data")
-        self.cluster, self.pids = Cluster(self.run, 1, dev="restored"), {}
+        self.cluster, self.pids = Cluster(self.run, 1, dev="restored"), {name: [] for name in self.pids}
         began, before = time.monotonic(), self.written()
         self.start("--load", self.backup)
         until("the node answers", lambda: self.leader.post("call/place", '{"count": 1}'), LIMIT_S)
