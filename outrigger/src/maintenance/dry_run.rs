@@ -9,6 +9,9 @@
 //!
 //! The migrations, the proof of the workflows and the work that waits then meet the present data. No snapshot is taken for
 //! that, because it would push out the one that the next dry run needs.
+//!
+//! Large tables have a log that is too long to repeat. Then its first part runs on the data that it has met, and its newest
+//! commands run on the present data, which a new snapshot brings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -76,10 +79,18 @@ async fn run(
     terms: Terms,
 ) -> Result<(), Objection> {
     let history = spawn_blocking(move || history.with_earlier(ENTRIES, ENOUGH_COMMANDS)).await;
-    let history = history.map_err(|panic| Objection::Unusable(panic.to_string()))?;
+    let mut history = history.map_err(|panic| Objection::Unusable(panic.to_string()))?;
     let (mut findings, end) = (Findings::new(terms.limit), history.end);
     let (mut present, mut commands) = (None, Vec::new());
     match Box::pin(run_past(change, node, &history, &mut findings)).await {
+        Ok(_) if !history.later.is_empty() && findings.comparison.failure.is_none() => {
+            print(
+                "The newest commands run on the present data, where many are refused early. The reason: \
+                 the log since the last snapshot is too long to repeat\n",
+            );
+            commands = std::mem::take(&mut history.later);
+            drop(history);
+        }
         Ok(pair) => present = pair,
         Err(why) if findings.comparison.failure.is_none() => {
             print(&format!(

@@ -1,6 +1,6 @@
 //! Reads a snapshot, and the commands after it, from the directory of a running node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -22,6 +22,9 @@ use state_machine::machine::Callers;
 
 /// Most bytes of entries that are read into memory. By default, a snapshot is due at 80 MiB.
 const MAX_ENTRY_BYTES: usize = 128 << 20;
+/// Of the entries after those, only the newest commands are read.
+const MAX_LATER_COMMANDS: usize = 1000;
+const MAX_LATER_BYTES: usize = 16 << 20;
 
 /// The files of a node, and its status.
 #[derive(Clone)]
@@ -40,6 +43,8 @@ pub(super) struct History {
     pub(super) origin: u128,
     /// As a state machine with an agenda gets them.
     pub(super) entries: Vec<Entry>,
+    /// The newest commands up to `end` that `entries` had no room for, beginning with the last one.
+    pub(super) later: Vec<Recorded>,
     pub(super) callers: Callers,
     /// The cluster's level at each of `entries`.
     pub(super) levels: Vec<Level>,
@@ -109,7 +114,8 @@ impl History {
     pub(super) fn newest_commands(self, most: usize) -> Vec<Recorded> {
         let earliest = Index(self.source.status.first_index.saturating_sub(1));
         let (mut commands, mut part) = (Vec::new(), Some(self));
-        while let Some(history) = part.take() {
+        while let Some(mut history) = part.take() {
+            let later = std::mem::take(&mut history.later);
             let first = history.start().index.next().0;
             let numbered = history.entries.iter().rev().zip((first..=history.last().index.0).rev());
             let recorded = numbered
@@ -119,7 +125,7 @@ impl History {
                     command: entry.command.clone(),
                     caller: history.callers.of(index).map(str::to_owned),
                 });
-            commands.extend(recorded.take(most - commands.len()));
+            commands.extend(later.into_iter().chain(recorded).take(most - commands.len()));
             // The node may have deleted the snapshot meanwhile.
             part =
                 (commands.len() < most).then(|| history.before(earliest).ok().flatten()).flatten();
@@ -148,7 +154,7 @@ impl History {
         let cluster = status.cluster.as_ref().and_then(|id| u128::from_str_radix(id, 16).ok());
         let origin = store.origin().or(cluster).unwrap_or_default();
         let before_ms = sessions.session_table().time_ms();
-        let (first, callers) = (log.start.next(), log.callers());
+        let (first, callers, later) = (log.start.next(), log.callers(), log.take_later());
         let (runs, covered) = log.runs(sessions.session_table());
         let entries = log.prepare(&mut sessions);
         let has_switch = sessions.version_at(first) != sessions.version_at(end.next());
@@ -163,6 +169,7 @@ impl History {
             snapshot,
             origin,
             entries,
+            later,
             callers,
             levels,
             level,
@@ -225,13 +232,16 @@ struct Log {
     commit: Index,
     entries: Vec<consensus::Entry>,
     bytes: usize,
+    later: VecDeque<Recorded>,
+    later_bytes: usize,
     /// Quarantined entries, by the index of their quarantine. That can be beyond `entries`.
     quarantines: BTreeMap<Index, Index>,
 }
 
 impl Log {
     fn between(start: Index, end: Index, commit: Index) -> Self {
-        Self { start, end, commit, entries: Vec::new(), bytes: 0, quarantines: BTreeMap::new() }
+        let (entries, later, quarantines) = (Vec::new(), VecDeque::new(), BTreeMap::new());
+        Self { start, end, commit, entries, bytes: 0, later, later_bytes: 0, quarantines }
     }
 
     fn next(&self) -> Index {
@@ -258,19 +268,44 @@ impl Log {
         {
             self.quarantines.insert(entry.id.index, command.quarantined());
         }
-        if entry.id.index == self.next()
-            && entry.id.index <= self.end
-            && self.bytes < MAX_ENTRY_BYTES
-        {
+        if !(self.next()..=self.end).contains(&entry.id.index) {
+            return;
+        }
+        if self.bytes >= MAX_ENTRY_BYTES {
+            self.push_later(&entry);
+        } else if entry.id.index == self.next() {
             self.bytes += entry.weight_bytes();
             self.entries.push(entry);
         }
+    }
+
+    /// A duplicate counts, too, because the session table ends earlier.
+    fn push_later(&mut self, entry: &consensus::Entry) {
+        let Some(command) = command_of(entry).filter(|it| it.kind == Kind::Apply) else { return };
+        // A slice would keep all that was read with it in memory.
+        let command = Bytes::copy_from_slice(&command.body);
+        self.later_bytes += command.len();
+        let caller = caller_of(entry).map(str::to_owned);
+        self.later.push_back(Recorded { index: entry.id.index.0, command, caller });
+        while (self.later.len() > MAX_LATER_COMMANDS || self.later_bytes > MAX_LATER_BYTES)
+            && let Some(oldest) = self.later.pop_front()
+        {
+            self.later_bytes -= oldest.command.len();
+        }
+    }
+
+    fn take_later(&mut self) -> Vec<Recorded> {
+        let later = std::mem::take(&mut self.later).into_iter().rev();
+        later.filter(|it| self.quarantines.values().all(|at| at.0 != it.index)).collect()
     }
 
     fn truncate(&mut self, from: Index) {
         self.quarantines.split_off(&from);
         while let Some(entry) = self.entries.pop_if(|entry| entry.id.index >= from) {
             self.bytes -= entry.weight_bytes();
+        }
+        while let Some(later) = self.later.pop_back_if(|later| later.index >= from.0) {
+            self.later_bytes -= later.command.len();
         }
     }
 
@@ -282,11 +317,7 @@ impl Log {
     }
 
     fn callers(&self) -> Callers {
-        let named = self.entries.iter().filter_map(|entry| {
-            let Payload::Command(payload) = &entry.payload else { return None };
-            Some((entry.id.index.0, name_of(Command::caller_of(payload)?)?))
-        });
-        named.collect()
+        self.entries.iter().filter_map(|it| Some((it.id.index.0, caller_of(it)?))).collect()
     }
 
     /// Skips what `raft` skips: duplicates, and refused and quarantined commands.
@@ -316,6 +347,11 @@ impl Log {
 fn command_of(entry: &consensus::Entry) -> Option<Command> {
     let Payload::Command(payload) = &entry.payload else { return None };
     Command::decode(payload)
+}
+
+fn caller_of(entry: &consensus::Entry) -> Option<&str> {
+    let Payload::Command(payload) = &entry.payload else { return None };
+    name_of(Command::caller_of(payload)?)
 }
 
 #[cfg(test)]
@@ -348,5 +384,21 @@ mod tests {
         let entries = log.prepare(&mut Sessions::after(Index(0)));
         let commands: Vec<_> = entries.into_iter().map(|entry| entry.command).collect();
         assert_eq!(commands, ["", "retried", "", "", "", "last"]);
+    }
+
+    #[test]
+    fn log_that_is_too_long_keeps_its_newest_commands() {
+        let last = 2 * MAX_LATER_COMMANDS as u64;
+        let mut log = Log::between(Index(0), Index(last), Index(last));
+        log.bytes = MAX_ENTRY_BYTES;
+        for index in 1..last {
+            log.add(item(index, Kind::Apply, 0, "truncated or not"));
+        }
+        log.add(Item::Truncation(Index(last - 2)));
+        log.add(item(last - 2, Kind::Apply, 0, "quarantined"));
+        log.add(item(last - 1, Kind::Quarantine, 0, Command::quarantine_body(Index(last - 2))));
+        log.add(item(last, Kind::Apply, 0, "last"));
+        let indexes: Vec<_> = log.take_later().iter().map(|it| it.index).collect();
+        assert_eq!((&indexes[..2], indexes.len()), (&[last, last - 3][..], MAX_LATER_COMMANDS - 1));
     }
 }
