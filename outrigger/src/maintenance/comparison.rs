@@ -307,7 +307,7 @@ pub(super) struct Comparison {
     /// The first entry that was looked at.
     pub(super) first: u64,
     /// Later entries for which there was no time or memory.
-    gaps: Vec<RangeInclusive<u64>>,
+    pub(super) gaps: Vec<RangeInclusive<u64>>,
     /// The number of commands for which there was no time.
     pub(super) late: usize,
     pub(super) failure: Option<Failure>,

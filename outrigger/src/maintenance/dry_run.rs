@@ -31,7 +31,7 @@ use state_machine::machine::Callers;
 use tokio::task::spawn_blocking;
 
 use super::comparison::{
-    self, COPIES_OF_TABLES, ENOUGH_COMMANDS, Terms, load_both, show_new_warnings,
+    self, COPIES_OF_TABLES, Comparison, ENOUGH_COMMANDS, Terms, load_both, show_new_warnings,
 };
 use super::findings::{Findings, Subject};
 use super::history::{History, Recorded};
@@ -79,17 +79,22 @@ async fn run(
     terms: Terms,
 ) -> Result<(), Objection> {
     let history = spawn_blocking(move || history.with_earlier(ENTRIES, ENOUGH_COMMANDS)).await;
-    let mut history = history.map_err(|panic| Objection::Unusable(panic.to_string()))?;
+    let history = history.map_err(|panic| Objection::Unusable(panic.to_string()))?;
     let (mut findings, end) = (Findings::new(terms.limit), history.end);
-    let (mut present, mut commands) = (None, Vec::new());
+    let (mut present, mut commands, mut first) = (None, Vec::new(), None);
+    let time_of_later = if history.later.is_empty() { Duration::ZERO } else { terms.limit / 2 };
+    findings.comparison.time_left = terms.limit.saturating_sub(time_of_later);
     match Box::pin(run_past(change, node, &history, &mut findings)).await {
         Ok(_) if !history.later.is_empty() && findings.comparison.failure.is_none() => {
             print(
                 "The newest commands run on the present data, where many are refused early. The reason: \
                  the log since the last snapshot is too long to repeat\n",
             );
-            commands = std::mem::take(&mut history.later);
-            drop(history);
+            let Comparison { time_left, gaps, .. } = &mut findings.comparison;
+            *time_left += time_of_later;
+            gaps.extend(history.gap());
+            first = Some(history.start().index.0 + 1);
+            commands = history.into_later();
         }
         Ok(pair) => present = pair,
         Err(why) if findings.comparison.failure.is_none() => {
@@ -167,6 +172,7 @@ async fn run(
         }
         findings.compare(&pair.trials, &subject).await;
     }
+    findings.comparison.first = first.unwrap_or(findings.comparison.first);
     print(&findings.to_string());
     if is_behind {
         print(&(waiting::migrations_work(took) + "\n"));

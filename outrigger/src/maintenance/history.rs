@@ -1,6 +1,7 @@
 //! Reads a snapshot, and the commands after it, from the directory of a running node.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -183,6 +184,15 @@ impl History {
 
     pub(super) fn is_complete(&self) -> bool {
         self.last().index >= self.end
+    }
+
+    /// The entries between `entries` and `later`.
+    pub(super) fn gap(&self) -> Option<RangeInclusive<u64>> {
+        Some(self.last().index.0 + 1..=self.later.last()?.index - 1).filter(|it| !it.is_empty())
+    }
+
+    pub(super) fn into_later(self) -> Vec<Recorded> {
+        self.later
     }
 
     /// The last entry of `entries`.
