@@ -16,7 +16,7 @@ use protocol::compat::MachineState;
 use protocol::keys::KEY_FILE;
 use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
 use protocol::settings::Program;
-use protocol::{large_file, wall_clock_ms};
+use protocol::wall_clock_ms;
 use raft::archive::{Archive, Restored};
 use raft::process::SCRATCH_VARIABLE;
 use raft_client::{Client, Credentials, KeyFile, Options};
@@ -314,7 +314,7 @@ impl Drop for Scratch {
             }
         }
         // The test of a backup leaves several copies of the data on the leader's disk.
-        drop(large_file::remove_all(self.directory.path()));
+        sweeper::empty_in_steps(self.directory.path());
     }
 }
 

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::io::{self, BufRead, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
@@ -24,6 +24,7 @@ pub(crate) const NAME: &str = "temp-sweeper";
 /// A process that is ending can still create files in a directory.
 const ATTEMPTS: u32 = 50;
 const INTERVAL: Duration = Duration::from_millis(100);
+const STEP_BYTES: u64 = 32 << 20;
 
 /// The path must have a random name. Without a sweeper, only a regular end removes it.
 pub(crate) fn remove_at_exit(path: &Path) {
@@ -50,6 +51,28 @@ pub(crate) fn private_directory_in(parent: &Path, purpose: &str) -> io::Result<T
     Ok(directory)
 }
 
+/// Empties the large files at or below a temporary path, which nothing reads any more. A node may share the disk, and to free
+/// gigabytes at once would [hold up its log](protocol::large_file). This waits for the end, because the caller may need the
+/// room next, or may end.
+pub(crate) fn empty_in_steps(path: &Path) {
+    let Ok(facts) = fs::symlink_metadata(path) else { return };
+    if facts.is_dir() {
+        fs::read_dir(path)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .for_each(|it| empty_in_steps(&it.path()));
+    } else if facts.is_file()
+        && facts.nlink() == 1
+        && facts.len() > STEP_BYTES
+        && let Ok(file) = fs::File::options().write(true).open(path)
+    {
+        let mut lengths = (0..facts.len().div_ceil(STEP_BYTES)).rev().map(|step| step * STEP_BYTES);
+        // After a failure, the rest goes with the name.
+        drop(lengths.try_for_each(|bytes| file.set_len(bytes).and_then(|()| file.sync_data())));
+    }
+}
+
 pub(crate) fn main() -> ExitCode {
     // `top` would show "exe".
     drop(fs::write("/proc/self/comm", NAME));
@@ -71,4 +94,25 @@ pub(crate) fn main() -> ExitCode {
         pause(INTERVAL);
     }
     ExitCode::FAILURE
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_files_without_another_name_are_emptied() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name| root.path().join(name);
+        fs::create_dir_all(path("temporary/inner")).unwrap();
+        let files = ["temporary/inner/own", "hard", "soft"].map(|name| {
+            let file = fs::File::create(path(name)).unwrap();
+            file.set_len(2 * STEP_BYTES + 1).unwrap();
+            file
+        });
+        fs::hard_link(path("hard"), path("temporary/hard")).unwrap();
+        std::os::unix::fs::symlink(path("soft"), path("temporary/soft")).unwrap();
+        empty_in_steps(&path("temporary"));
+        assert_eq!(files.map(|it| it.metadata().unwrap().len() == 0), [true, false, false]);
+    }
 }

@@ -69,6 +69,7 @@ pub(crate) fn run(Export { file, from, until, cluster }: &Export) -> Result<Exit
         Some(from) => read_past(from, *until, &body)?.0,
     };
     export(&body, copy.path()).map_err(|error| anyhow!("nothing was exported: {error}"))?;
+    sweeper::empty_in_steps(work.path());
     let size = size_text(copy.as_file().metadata().map_err(failed)?.len());
     output.deliver(copy).map_err(failed)?;
     if is_standard_output(file) {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bucket::{Address, Bucket};
-use protocol::large_file::{self, Paced};
+use protocol::large_file::Paced;
 use raft_client::command::upload;
 use tempfile::NamedTempFile;
 use tokio::process::Command;
@@ -104,19 +104,15 @@ impl Output {
                 // A directory for backups may not be readable.
                 return File::open(directory_of(path)).map_or(Ok(()), |it| it.sync_all());
             }
-            Self::Command(pipe) => pipe.send(copy.reopen()?),
+            // A child of the command may still read it.
+            Self::Command(pipe) => return pipe.send(copy.reopen()?),
             Self::Bucket(folder, name) => folder
                 .put(name, copy.reopen()?, copy.as_file().metadata()?.len())
                 .map_err(Into::into),
         };
-        discard(copy);
+        sweeper::empty_in_steps(copy.path());
         sent
     }
-}
-
-/// Like dropping it, but a node may share the disk.
-pub(super) fn discard(copy: NamedTempFile) {
-    drop(large_file::remove(&copy.into_temp_path()));
 }
 
 impl Pipe {

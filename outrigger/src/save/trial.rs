@@ -80,5 +80,8 @@ pub(super) fn load(
         trial.restore(state, found.stored.meta.last).await?;
         trial.query(wall_clock_ms()).await.map(drop)
     });
-    loaded.map_err(|reason| process.failure(reason).into())
+    let loaded = loaded.map_err(|reason| process.failure(reason).into());
+    drop(process);
+    sweeper::empty_in_steps(directory.path());
+    loaded
 }

@@ -16,12 +16,11 @@ use raft::archive::NewFile;
 use super::{Archiver, DEFAULT_EVERY};
 use crate::commands::{eprint_line, print, usage};
 use crate::control::pause;
-use crate::places;
-use crate::save::output;
 use crate::save::source::{self, Source};
 use crate::save::{Save, Saved};
 use crate::scratch::{NeedsProgram, Scratch, without_program};
 use crate::supervisor::Programs;
+use crate::{places, sweeper};
 
 /// A restore replays at most this many bytes of entries, or as many as its backup has.
 const REPLAY_BYTES: u64 = 1 << 30;
@@ -267,7 +266,7 @@ impl Archiver {
         // Without them, it would begin a new span.
         self.wait_for_entries(index);
         let stored = self.target.store(file);
-        output::discard(copy);
+        sweeper::empty_in_steps(copy.path());
         Ok((Saved { index, bytes: stored? }, plain_bytes))
     }
 

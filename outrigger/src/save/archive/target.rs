@@ -13,7 +13,7 @@ use raft::archive::{Archive, Catalogue, NewFile};
 use tempfile::{NamedTempFile, TempDir};
 
 use crate::commands::{eprint_line, usage};
-use crate::save::output::{self, Output, Pipe};
+use crate::save::output::{Output, Pipe};
 use crate::save::{Save, schedule};
 use crate::{places, sweeper};
 
@@ -110,7 +110,7 @@ impl Target {
             let bytes = copy.as_file().metadata()?.len();
             if let Way::Bucket(_, folder) = &self.way {
                 let sent = folder.put(&name.to_string(), copy.reopen()?, bytes);
-                output::discard(copy);
+                sweeper::empty_in_steps(copy.path());
                 return Ok(sent.map(|()| bytes)?);
             } else if let Way::Pipe(line, timeout) = &self.way {
                 Pipe { line: line.clone(), name: name.to_string(), timeout: *timeout }
