@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 
 use anyhow::{Result, bail};
 use clap::builder::BoolishValueParser;
@@ -418,7 +419,16 @@ fn raft_address(gossip: &str) -> Option<String> {
 }
 
 /// Path of this program. After an upgrade, the new file has the same path.
+///
+/// The kernel follows a file that is moved, and pip moves the old one away before it deletes it. So the first call counts.
 pub(crate) fn this_executable() -> io::Result<PathBuf> {
+    static FIRST: OnceLock<PathBuf> = OnceLock::new();
+    let present = present_executable()?;
+    let first = FIRST.get_or_init(|| present.clone());
+    Ok(if first.exists() { first.clone() } else { present })
+}
+
+fn present_executable() -> io::Result<PathBuf> {
     let path = std::env::current_exe()?;
     // The kernel marks a file that was replaced.
     let text = path.to_string_lossy();
