@@ -51,7 +51,7 @@ pub const FIRST_INDEX_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_FIRST_INDEX";
 pub(super) struct Jump {
     /// Last entry of the old cluster. The jump needs a snapshot that contains it.
     pub(super) after: Index,
-    /// See [`Store::origin`](crate::snapshots::storage::Store::origin).
+    /// See [`Store::origin`].
     pub(super) origin: u128,
     pub(super) first: Option<Index>,
 }
