@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from judge_node import until
-from test_clients import dev
+from test_clients import dev, harness
 
 from outrigger import AppClient, Unavailable
 
@@ -74,9 +74,16 @@ app.run()
 """
 
 
+@pytest.fixture
+def port() -> Iterator[int]:
+    """For a cluster that starts twice, and must find its ports again."""
+    with contextlib.ExitStack() as stack:
+        yield harness.reserve_ports(stack)
+
+
 class Billing:
-    def __init__(self, folder: Path) -> None:
-        self.folder, self.address = folder, ""
+    def __init__(self, folder: Path, port: int = 0) -> None:
+        self.folder, self.port, self.address = folder, port, ""
         self.write()
 
     def write(self, *changes: tuple[str, str]) -> None:
@@ -88,7 +95,10 @@ class Billing:
 
     @contextlib.contextmanager
     def running(self, nodes: int = 1, *flags: str) -> Iterator[None]:
-        with dev(self.folder, self.folder / "app.py", nodes, *flags) as (self.address, _):
+        with dev(self.folder, self.folder / "app.py", nodes, *flags, port=self.port) as (
+            self.address,
+            _,
+        ):
             yield
 
     def outrigger(self, *words: str, code: int = 0) -> str:
@@ -183,9 +193,9 @@ def test_pause_holds_each_kind_of_work_over_a_failover_and_an_upgrade(tmp_path: 
 
 
 def test_rollback_bars_the_bad_files_and_keeps_the_workflows_that_do_not_fit(
-    tmp_path: Path,
+    tmp_path: Path, port: int
 ) -> None:
-    it = Billing(tmp_path)
+    it = Billing(tmp_path, port)
     bad = [
         ('return "old"', 'return "bad"'),
         (
