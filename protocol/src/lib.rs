@@ -17,7 +17,7 @@
 //! | [`settings`] | settings of a daemon, its log, and their reload by SIGHUP |
 //! | [`spelling`], [`hex`] | the right name for a misspelt one; bytes as hexadecimal digits |
 //! | [`text_file`] | reads the files that people write |
-//! | [`large_file`] | deletes large files without stalling the disk |
+//! | [`large_file`] | writes and deletes large files without stalling the disk |
 //! | [`shortage`] | no free file descriptor, memory or thread |
 //! | [`task`] | starts tasks, with less work for the compiler |
 //! | [`warning_throttle`] | repeated warnings, logged once a minute |
