@@ -767,6 +767,12 @@ export class Sandbox {
    */
   sql(statement: string, ...values: SqlParameter[]): SqlValue[][];
   /**
+   * Prepares rows or tables for a test, and commits at once. Returns how many rows it has changed.
+   * @example
+   * cinema.execute('INSERT INTO seats (seat, guest) VALUES (?, ?)', 8, 'bob');
+   */
+  execute(statement: string, ...values: SqlParameter[]): number;
+  /**
    * Like `workflow` of a query.
    * @example
    * assert.equal(cinema.workflow('checkout/7')?.state, 'running');

@@ -1,8 +1,8 @@
 // Collects the functions of a program, and checks what the compiler does not check in JavaScript.
 
-const { resolve } = require('node:path');
-const { inspect } = require('node:util');
-const { isAsyncFunction, isGeneratorFunction, isMap } = require('node:util').types;
+const { resolve } = require('./builtins.js').path;
+const { inspect } = require('./builtins.js').util;
+const { isAsyncFunction, isGeneratorFunction, isMap } = require('./builtins.js').types;
 const { EDITION } = require('./edition.js');
 const { limitsOf, planOf } = require('./effects.js');
 const { IS_MINIFIED, REFUSALS, Refused, nameByKeys } = require('./errors.js');

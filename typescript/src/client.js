@@ -1,6 +1,6 @@
 // Repeats a request until its answer is final. A session makes sure that a command is applied once.
 
-const { setTimeout: sleep } = require('node:timers/promises');
+const { setTimeout: sleep } = require('./builtins.js').timers;
 const { Endpoint } = require('./endpoint.js');
 const { Committed, Refused, Unavailable, Unknown, objectIn, refusal } = require('./errors.js');
 const { Handle } = require('./handle.js');

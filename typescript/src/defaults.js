@@ -5,8 +5,8 @@
 // are the input, and a last member with each added field that the validator takes back unchanged. The node
 // leaves that member out of the id of an effect, so that a random default changes no id after a restore.
 
-const { isDeepStrictEqual } = require('node:util');
-const { isDate } = require('node:util').types;
+const { isDeepStrictEqual } = require('./builtins.js').util;
+const { isDate } = require('./builtins.js').types;
 const { isPlainObject, parse, stringify } = require('./json.js');
 const { getAt, isObject, mapLeaves, setAt } = require('./trees.js');
 

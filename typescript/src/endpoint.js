@@ -1,7 +1,6 @@
 // One attempt at one address, and what it tells about the command; see docs/reference/http.md.
 
-const http = require('node:http');
-const https = require('node:https');
+const { http, https } = require('./builtins.js');
 const { objectIn } = require('./errors.js');
 
 /** The address of a pod that has gone does not even refuse a connection. */

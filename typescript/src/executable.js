@@ -1,7 +1,7 @@
 // Finds the executable of Outrigger: in this package, or else on the PATH.
 
-const fs = require('node:fs');
-const { basename, delimiter, dirname, join } = require('node:path');
+const { fs } = require('./builtins.js');
+const { basename, delimiter, dirname, join } = require('./builtins.js').path;
 
 const PLATFORM = `${process.platform}-${process.arch}`;
 

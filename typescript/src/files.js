@@ -1,10 +1,9 @@
 // Finds the program's own files and its surroundings; see docs/operate/upgrade.md.
 
-const { createHash } = require('node:crypto');
-const fs = require('node:fs');
-const Module = require('node:module');
-const { basename, dirname, join, relative, resolve } = require('node:path');
-const { fileURLToPath } = require('node:url');
+const { createHash } = require('./builtins.js').crypto;
+const { fs, loadInspector, Module } = require('./builtins.js');
+const { basename, dirname, join, relative, resolve } = require('./builtins.js').path;
+const { fileURLToPath } = require('./builtins.js').url;
 const { isPlainObject } = require('./json.js');
 
 /** Of a larger file, the digest covers this much at each end, and its size. */
@@ -107,7 +106,7 @@ function esModules() {
   const urls = [];
   // Node.js can be built without the inspector, and its permissions can forbid it.
   orNothing(() => {
-    const session = new (require('node:inspector').Session)();
+    const session = new (loadInspector().Session)();
     session.connect();
     session.on('Debugger.scriptParsed', ({ params }) => params.isModule && urls.push(params.url));
     session.post('Debugger.enable'); // Reports all scripts before it returns.

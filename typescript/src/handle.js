@@ -1,4 +1,4 @@
-const { isDeepStrictEqual } = require('node:util');
+const { isDeepStrictEqual } = require('./builtins.js').util;
 const { Defaults, MEMBER, unpack, withDefaults } = require('./defaults.js');
 const { InvalidArguments, Refused } = require('./errors.js');
 const { isPlainObject, parse, stringify, typeOf } = require('./json.js');

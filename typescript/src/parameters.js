@@ -1,6 +1,6 @@
 // Gives a statement its values by name, and a list to `IN (?)`.
 
-const { isSet } = require('node:util').types;
+const { isSet } = require('./builtins.js').types;
 const { isPlainObject } = require('./json.js');
 
 const TOKEN =

@@ -1,4 +1,4 @@
-const fs = require('node:fs');
+const { fs } = require('./builtins.js');
 
 const NEVER_CHANGES = new Int32Array(new SharedArrayBuffer(4));
 

@@ -1,6 +1,6 @@
 // Runs the functions of an app, for a node or for a sandbox.
 
-const { isGeneratorObject } = require('node:util').types;
+const { isGeneratorObject } = require('./builtins.js').types;
 const { writeAttributes } = require('./attributes.js');
 const { LEVEL_OF_EDITION, NEEDS_LEVEL } = require('./edition.js');
 const { NotFound, Refused, toReason } = require('./errors.js');

@@ -1,6 +1,6 @@
 // One wake-up of a workflow: runs its function from the beginning, and answers its steps from the journal.
 
-const { isGeneratorObject } = require('node:util').types;
+const { isGeneratorObject } = require('./builtins.js').types;
 const { checkKnown, withAttributes, writeAttributes } = require('./attributes.js');
 const { Changes } = require('./changes.js');
 const { Refused, refusalOfKind, toReason } = require('./errors.js');

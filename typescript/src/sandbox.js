@@ -1,10 +1,9 @@
 // Tests without a cluster. The node's own code runs as a subprocess: `outrigger simulate-tables`.
 
-const { resolve } = require('node:path');
-const { execFileSync, spawn } = require('node:child_process');
-const fs = require('node:fs');
-const { tmpdir } = require('node:os');
-const { join } = require('node:path');
+const { execFileSync, spawn } = require('./builtins.js').childProcess;
+const { fs } = require('./builtins.js');
+const { tmpdir } = require('./builtins.js').os;
+const { join, resolve } = require('./builtins.js').path;
 const { programOf } = require('./app.js');
 const { LEVEL_OF_EDITION } = require('./edition.js');
 const { REFUSALS, refusal } = require('./errors.js');
@@ -13,8 +12,12 @@ const { Handle } = require('./handle.js');
 const { MAX_VALUE_BYTES, parse, stringify } = require('./json.js');
 const { checkOptions } = require('./options.js');
 const { Pipe } = require('./pipe.js');
-const { checkWorkflowId, toStatus } = require('./tables.js');
+const { checkReply, checkWorkflowId, toStatus } = require('./tables.js');
 const { fromSql, statement, toMs } = require('./values.js');
+
+/** The node's advice for a statement that writes. It is meant for the command `outrigger sql`. */
+const ADVICE_FOR_OPERATORS = 'An admin can allow that with --write';
+const ADVICE_FOR_TESTS = 'To prepare rows, call execute() of the sandbox';
 
 class Sandbox {
   #program;
@@ -61,6 +64,13 @@ class Sandbox {
   sql(sql, ...values) {
     const query = `outrigger.sql ${statement(sql, values, this.#program.times)}`;
     return JSON.parse(this.#order({ query })).rows.map(fromSql);
+  }
+
+  /** @param {string} sql @param {unknown[]} values @returns {number} */
+  execute(sql, ...values) {
+    const request = JSON.parse(statement(sql, values, this.#program.times));
+    const reply = JSON.parse(this.#order({ execute: [request.sql, request.values] }));
+    return checkReply(reply).changes;
   }
 
   /** @param {unknown} id */
@@ -156,7 +166,8 @@ class Sandbox {
     if (errors.length) throw errors[0];
     const failed = this.#last.failed.find(({ id }) => !known.has(id));
     if (failed) throw new Error(failed.error);
-    if (done.refused !== undefined) throw refusal(done.refused, program.refusals);
+    if (done.refused !== undefined)
+      throw refusal(done.refused.replace(ADVICE_FOR_OPERATORS, ADVICE_FOR_TESTS), program.refusals);
     return done.value;
   }
 }

@@ -1,7 +1,7 @@
 // The program's side of the pipe; see docs/reference/protocol.md.
 
-const fs = require('node:fs');
-const { inspect } = require('node:util');
+const { fs } = require('./builtins.js');
+const { inspect } = require('./builtins.js').util;
 const { begin, perform } = require('./effects.js');
 const { describeFiles } = require('./files.js');
 const { parse } = require('./json.js');

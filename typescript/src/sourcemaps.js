@@ -3,9 +3,9 @@
 // Node.js does that only with --enable-source-maps, or for modules that it loads after a call. But it
 // has loaded the ES modules of a program before this package runs.
 
-const fs = require('node:fs');
-const { SourceMap } = require('node:module');
-const { fileURLToPath, pathToFileURL } = require('node:url');
+const { fs } = require('./builtins.js');
+const { SourceMap } = require('./builtins.js').Module;
+const { fileURLToPath, pathToFileURL } = require('./builtins.js').url;
 
 const PLACE = /((?:file:\/\/)?\/[^\n]*\.[cm]?js):(\d+):(\d+)(?=\)?$)/gm;
 const MAP = /^\/\/# sourceMappingURL=(\S+)\s*$/gm;

@@ -1,6 +1,6 @@
 // What a workflow yields. Making a step does nothing: the node begins it when the workflow waits for it.
 
-const { isDeepStrictEqual } = require('node:util');
+const { isDeepStrictEqual } = require('./builtins.js').util;
 const { MEMBER, unpack } = require('./defaults.js');
 const { keyOf } = require('./effects.js');
 const { parse, stringify } = require('./json.js');

@@ -1,6 +1,6 @@
 // The node creates the stop file of an attempt when the attempt's workflow no longer wants it.
 
-const { existsSync } = require('node:fs');
+const { existsSync } = require('./builtins.js').fs;
 const { Cancelled } = require('./errors.js');
 
 const POLL_MS = 100;

@@ -1,6 +1,6 @@
 // What a command or a query can do, by requests to the node.
 
-const { createHash } = require('node:crypto');
+const { createHash } = require('./builtins.js').crypto;
 const { keyOf } = require('./effects.js');
 const {
   ConstraintFailed,
@@ -305,4 +305,4 @@ class Transaction extends Reader {
   }
 }
 
-module.exports = { Reader, Transaction, checkWorkflowId, toStatus };
+module.exports = { Reader, Transaction, checkReply, checkWorkflowId, toStatus };

@@ -1,6 +1,6 @@
 // Describes exceptions for the node, and keeps a bug that each client meets from filling the log.
 
-const { inspect } = require('node:util');
+const { inspect } = require('./builtins.js').util;
 const { withSources } = require('./sourcemaps.js');
 
 const QUIET_MS = 60_000;

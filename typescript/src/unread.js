@@ -1,7 +1,7 @@
 // Finds the fields of a stored value that a validator drops. A validator can also rename a field or
 // compute with it, so a field that the output lacks is dropped only if other values in it change nothing.
 
-const { isDeepStrictEqual } = require('node:util');
+const { isDeepStrictEqual } = require('./builtins.js').util;
 const { byName } = require('./defaults.js');
 const { isPlainObject } = require('./json.js');
 const { getAt, isObject, mapLeaves, setAt } = require('./trees.js');

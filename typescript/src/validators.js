@@ -1,6 +1,6 @@
 // The hook for validators: Standard Schema, or a function.
 
-const { isPromise } = require('node:util').types;
+const { isPromise } = require('./builtins.js').types;
 const { Refused } = require('./errors.js');
 const { logStray } = require('./tracebacks.js');
 const { mapLeaves } = require('./trees.js');

@@ -1,6 +1,6 @@
 // The values of SQL, and durations.
 
-const { isDate, isSet, isUint8Array } = require('node:util').types;
+const { isDate, isSet, isUint8Array } = require('./builtins.js').types;
 const { InvalidValue } = require('./errors.js');
 const { checkText, isPlainObject, parse, stringify, typeOf } = require('./json.js');
 const { byPosition } = require('./parameters.js');

@@ -1,6 +1,6 @@
 // Follows a live query from node to node; see docs/write/live.md.
 
-const { setTimeout: sleep } = require('node:timers/promises');
+const { setTimeout: sleep } = require('./builtins.js').timers;
 const { Refused, Unavailable, objectIn, refusalOfKind } = require('./errors.js');
 const { Events } = require('./events.js');
 const { parse } = require('./json.js');

@@ -2,7 +2,15 @@
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { App, InvalidArguments, InvalidValue, Refused, Sandbox, toDate } = require('outrigger');
+const {
+  App,
+  ConstraintFailed,
+  InvalidArguments,
+  InvalidValue,
+  Refused,
+  Sandbox,
+  toDate,
+} = require('outrigger');
 const { Project } = require('./project.js');
 
 const newApp = (options) =>
@@ -25,6 +33,30 @@ function runner(t) {
     return box.call(command);
   };
 }
+
+test('sandbox prepares rows and tables by the rules of commands', (t) => {
+  const app = newApp({ edition: 2027 });
+  const values = app.query('values', (db) => db.sql('SELECT v FROM t ORDER BY v'));
+  const box = open(t, app);
+
+  assert.equal(box.execute('INSERT INTO t VALUES (?), (?)', 7, 'ann'), 2);
+  assert.deepEqual(box.query(values), [[7], ['ann']]);
+
+  box.execute('CREATE TABLE admins (id INTEGER PRIMARY KEY)');
+  box.execute('INSERT INTO admins VALUES (:id)', { id: 2n ** 60n });
+  assert.throws(() => box.execute('INSERT INTO admins VALUES (?)', 2n ** 60n), ConstraintFailed);
+  assert.deepEqual(box.sql('SELECT id FROM admins'), [[2n ** 60n]]);
+  assert.throws(() => box.execute('DELETE FROM outrigger_work'), { name: 'SqlError' });
+});
+
+test('sandbox advises its own method for a statement that writes, and no flag', (t) => {
+  const box = open(t, newApp({ edition: 2027 }));
+  for (const statement of ['INSERT INTO t VALUES (1)', 'DELETE FROM t RETURNING v']) {
+    assert.throws(() => box.sql(statement), {
+      message: /this statement writes\. To prepare rows, call execute\(\) of the sandbox$/,
+    });
+  }
+});
 
 test('result that JSON would change is an error that names its place', (t) => {
   const run = runner(t);

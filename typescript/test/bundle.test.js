@@ -4,11 +4,10 @@ const assert = require('node:assert/strict');
 const { test } = require('node:test');
 const { Project } = require('./project.js');
 
-const REQUIRE = `import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);`;
 const FORMATS = {
   CommonJS: '--out-extension:.js=.cjs',
   'minified CommonJS': '--out-extension:.js=.cjs --minify',
-  'an ES module': `--format=esm --banner:js="${REQUIRE}"`,
+  'an ES module': '--format=esm',
 };
 const RUN = { op: 'run', kind: 'command', name: 'book', args: {} };
 /** What a node says, with its replies to the statements. */

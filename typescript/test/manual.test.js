@@ -1,5 +1,5 @@
 // The files and the commands of docs/start/typescript.md work as they are printed.
-// They also work if the program is compiled, as docs/write/typescript-tools.md says.
+// They also work if the program is compiled or bundled, as docs/write/typescript-tools.md says.
 
 const assert = require('node:assert/strict');
 const { spawnSync } = require('node:child_process');
@@ -56,6 +56,7 @@ const runsTypeScript = spawnSync('node', ['-p', 'Boolean(process.features.typesc
 });
 const lacksNode = `${runsTypeScript.stdout}` !== 'true\n' && 'it needs Node.js 22.18';
 const lacksTsc = spawnSync('tsc', ['--version']).error && 'tsc is not installed';
+const lacksEsbuild = spawnSync('esbuild', ['--version']).error && 'esbuild is not installed';
 
 test('tutorial leads from init to an upgraded cluster', { skip: lacksNode }, async (t) => {
   await follow(new Project(t), TUTORIAL, newPath);
@@ -71,4 +72,17 @@ test('tutorial works with tsc and the packed package', { skip: lacksTsc }, async
     .replace(/node (\w+)\.ts/g, 'node dist/$1.js')
     .replace(/^npm test$/gm, `${compile}\nsed -i 's|[.]/app[.]ts|./dist/app.js|' *.test.js\n$&`);
   await follow(project, compiled, process.env.PATH);
+});
+
+test('bundle of a new project runs without the package', { skip: lacksEsbuild }, async (t) => {
+  const project = new Project(t);
+  const [, bundle, dev] = /```sh\n(esbuild .*)\n(.*)\n```/.exec(TOOLS);
+  const flags = `--nodes 1 --data ${project.data} --port-base ${PORT_BASE}`;
+
+  await project.sh('outrigger init notes --language typescript');
+  await project.sh(`npm ci --offline --cache ../npm\n${bundle}\nrm -r node_modules`, 'notes');
+  await project.sh(dev.replace(' -- ', ` ${flags} -- `), 'notes');
+
+  const call = `curl -d '{"text": "hello"}' 127.0.0.1:${PORT_BASE + 3}/v1/call/add`;
+  assert.deepEqual(JSON.parse(await project.sh(call)), { id: 1, text: 'hello' });
 });
