@@ -22,7 +22,7 @@ fn main() -> Result<(), String> {
     }
     commit.truncate(DIGITS);
     println!("cargo::rustc-env=BUILT_FROM_COMMIT={commit}");
-    let whole = ["package.json", "outrigger.d.ts", "bin/outrigger.js"];
+    let whole = ["package.json", "outrigger.d.ts", "bin/outrigger.js", "bin/raft-client.js"];
     list_package("typescript", "src", &whole, "typescript.rs")
         .and_then(|()| list_package("python/outrigger", "", &[], "python.rs"))
         .map_err(|error| format!("cannot list the directories typescript and python: {error}"))

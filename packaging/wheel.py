@@ -1,7 +1,7 @@
 """Makes a Python wheel with the package and a built program: wheel.py PROGRAM VERSION DIRECTORY
 
-It prints the wheel's name. `pip install` then puts the program on the path. pyproject.toml gives the same from the
-sources, but as `outrigger`: on PyPI, that name belongs to another project.
+It prints the wheel's name. `pip install` then puts the program and `raft-client` on the path. pyproject.toml gives the
+same from the sources, but as `outrigger`: on PyPI, that name belongs to another project.
 """
 
 import base64
@@ -38,6 +38,7 @@ sources = [it for it in sorted(package.rglob("*")) if it.is_file() and it.suffix
 files = {
     **{str(it.relative_to(package.parent)): it.read_bytes() for it in sources},
     f"{NAME}-{version}.data/scripts/outrigger": executable,
+    f"{NAME}-{version}.data/scripts/raft-client": (root / "packaging/wheel-data/scripts/raft-client").read_bytes(),
     **{f"{info}/licenses/{it}": (root / it).read_bytes() for it in ("LICENSE-APACHE", "LICENSE-MIT")},
     f"{info}/METADATA": f"""Metadata-Version: 2.4
 Name: {NAME.replace("_", "-")}

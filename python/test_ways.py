@@ -46,9 +46,9 @@ ELSEWHERE = [
         '--no-index --no-deps --find-links "$packages" outrigger-db',
     ),
     (
-        "npm install --global PACKAGES/outrigger-*.tgz",
+        "npm install --global ./PACKAGES/outrigger-*.tgz",
         "scripts/scenarios/packages.sh",
-        'npm install --global "$packages"/outrigger-*.tgz',
+        'npm install --global ./"$packages"/outrigger-*.tgz',
     ),
     (
         'docker run --rm -it -v "$PWD":/app',

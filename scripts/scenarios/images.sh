@@ -23,6 +23,7 @@ for kind in python:python node:typescript; do
   container=$(docker run --detach --volume "$project:/app" --publish 127.0.0.1::6003 "$image")
   address=$(docker port "$container" 6003)
   answers hello hello
+  docker exec "$container" raft-client query notes | grep hello >/dev/null
   sed -i 's/a note needs a text/write something/' "$project"/app.[pt][ys]
   answers ' ' 'write something'
   docker stop --time 60 "$container" >/dev/null
