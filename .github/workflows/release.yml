@@ -9,42 +9,109 @@ on:
 permissions:
   contents: read
 
+# Each upload has `overwrite`, because a job that runs again finds its earlier artifact.
 jobs:
   build:
     strategy:
       matrix:
-        machine: [ubuntu-24.04, ubuntu-24.04-arm, macos-15]
+        machine: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.machine }}
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install
       - run: scripts/release.sh build "$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: bin-${{ matrix.machine }}
           path: target/release-bin
+          overwrite: true
 
-  package:
-    needs: build
+  # The one package for npm has all executables. So the executable for macOS is first tried in packages that
+  # are never published, and joins the artifacts bin-* only if it has passed.
+  build-mac:
+    runs-on: macos-15
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup toolchain install
+      - run: scripts/release.sh build "$GITHUB_REF_NAME"
+      - uses: actions/upload-artifact@v7
+        with:
+          name: untried-bin
+          path: target/release-bin
+          overwrite: true
+
+  package-mac:
+    needs: [build, build-mac]
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
+        with:
+          pattern: "{bin-ubuntu-24.04,untried-bin}"
+          merge-multiple: true
+          path: target/release-bin
+      - run: rustup toolchain install
+      - run: scripts/release.sh package
+      - uses: actions/upload-artifact@v7
+        with:
+          name: untried-packages
+          path: target/packages
+          overwrite: true
+
+  try-mac:
+    needs: package-mac
+    runs-on: macos-15
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.14"
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - uses: actions/download-artifact@v8
+        with:
+          name: untried-packages
+          path: target/packages
+      - run: scripts/release.sh try
+      - uses: actions/download-artifact@v8
+        with:
+          name: untried-bin
+          path: target/release-bin
+      - uses: actions/upload-artifact@v7
+        with:
+          name: bin-macos
+          path: target/release-bin
+          overwrite: true
+
+  # Without its `if`, a failure for macOS would skip this job, and each later one.
+  package:
+    needs: [build, try-mac]
+    if: ${{ !cancelled() && needs.build.result == 'success' }}
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v8
         with:
           pattern: bin-*
           merge-multiple: true
           path: target/release-bin
+      - run: rustup toolchain install
       - run: scripts/release.sh package
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: packages
           path: target/packages
+          overwrite: true
 
   try:
     needs: package
+    if: ${{ !cancelled() && needs.package.result == 'success' }}
     strategy:
       matrix:
-        machine: [ubuntu-24.04, ubuntu-24.04-arm, macos-15]
+        machine: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.machine }}
     steps:
       - uses: actions/checkout@v5
@@ -54,21 +121,21 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 24
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: packages
           path: target/packages
       - run: scripts/release.sh try
-      - if: runner.os == 'Linux'
-        run: scripts/release.sh images
-      - if: runner.os == 'Linux'
-        uses: actions/upload-artifact@v4
+      - run: scripts/release.sh images
+      - uses: actions/upload-artifact@v7
         with:
           name: packages-${{ matrix.machine }}
           path: target/packages/outrigger-images-*
+          overwrite: true
 
   publish:
     needs: try
+    if: ${{ !cancelled() && needs.try.result == 'success' }}
     runs-on: ubuntu-24.04
     environment: release
     permissions:
@@ -78,8 +145,8 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
-      - uses: actions/download-artifact@v5
+          node-version: 24 # Its npm is new enough for trusted publishing.
+      - uses: actions/download-artifact@v8
         with:
           pattern: packages*
           merge-multiple: true
@@ -90,18 +157,9 @@ jobs:
           REGISTRY: ${{ vars.REGISTRY }}
           REGISTRY_USER: ${{ vars.REGISTRY_USER }}
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
-
-  # A job of its own, so that it can be repeated alone.
-  publish-wheels:
-    needs: try
-    runs-on: ubuntu-24.04
-    environment: release
-    permissions:
-      id-token: write
-    steps:
-      - uses: actions/download-artifact@v5
+      # The wheels are there once the release on GitHub is complete, also if npm has failed since.
+      - if: ${{ !cancelled() && hashFiles('target/released/wheels/*.whl') != '' }}
+        uses: pypa/gh-action-pypi-publish@release/v1
         with:
-          name: packages
-          path: packages
-      - run: mkdir dist && mv packages/*.whl dist
-      - uses: pypa/gh-action-pypi-publish@release/v1
+          packages-dir: target/released/wheels
+          skip-existing: true
