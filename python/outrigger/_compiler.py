@@ -49,6 +49,7 @@ _COMPARISONS = {
 _NUMBERS = (Kind.DECIMAL, Kind.INTEGER, Kind.FLOAT, Kind.BOOLEAN)
 _RESULT_TYPES: dict[Kind, Any] = {
     Kind.DECIMAL: types.Numeric(),
+    Kind.CLOCK: types.Time(),
     Kind.DATE: types.Date(),
     Kind.TIME: types.DateTime(),
     Kind.ZONED: types.DateTime(timezone=True),
@@ -158,6 +159,10 @@ class Compiler(SQLiteCompiler):
     @_in_its_own_order
     def visit_neg_unary_operator(self, unary: Any, operator: Any, **kw: Any) -> str:
         if (kind := self.kinds.of(unary)) in TEMPORAL:
+            # SQLAlchemy gives a negated column no label, and lets the column tell its type.
+            if add_to_result_map := kw.get("add_to_result_map"):
+                name = getattr(bare(unary.element), "name", None)
+                add_to_result_map(name, name, kw["result_map_targets"], unary.type)
             return self.process(self._times.negated(unary.element), **kw)
         sql = self.process(unary.element, **kw)
         return collated(f"decimal_sub(0, {sql})") if kind is Kind.DECIMAL else f"-{sql}"
