@@ -1,4 +1,7 @@
-"""Small changes of a program, for test_judge_upgrades.py: a typo in each statement, and each name changed."""
+"""Small changes of a program, for test_judge_upgrades.py: a typo in each statement, and each name changed.
+
+Changes of one `kind` meet the same check of the dry run, so the short form needs only one of them.
+"""
 
 import ast
 import functools
@@ -16,6 +19,7 @@ PLACES = (r"(?:FROM|INTO|^\s*UPDATE) (\w+)", r"(?:SET|WHERE|BY|RETURNING|\w \()\
 @dataclass
 class Change:
     title: str
+    kind: str
     has_former_name: bool
     old: str
     owner: str  # The function or the class that changes.
@@ -33,34 +37,78 @@ class Change:
 
 
 def changes(source: str) -> Iterator[Change]:
+    """Of the members of one function or class, the last comes first, because it can have a default."""
     tree = ast.parse(source)
 
-    def change(title: str, owner: str, edit: Callable[..., None], *args: Any) -> Iterator[Change]:
+    def change(title: str, kind: str, owner: str, edit: Any, *args: Any) -> Iterator[Change]:
         for keeps in (False,) if edit is mistype else (False, True):
             own = f"{title}, with its former name" if keeps else title
             yield Change(
-                own, keeps, source, owner, lambda new, keeps=keeps: edit(new, keeps, *args)
+                own, kind, keeps, source, owner, lambda new, keeps=keeps: edit(new, keeps, *args)
             )
 
-    fields: set[str] = set()
+    def of_function(function: Any) -> Iterator[Change]:
+        name, role = function.name, role_of(function, source)
+        for at, node in enumerate(ast.walk(function)):
+            text = str(node.value) if isinstance(node, ast.Constant) else ""
+            for place in PLACES if re.match(r"\s*(SELECT|INSERT|UPDATE)", text) else ():
+                if found := re.search(place, text):
+                    title = f"typo in {found[1]} in line {node.lineno} of {name}"
+                    yield from change(
+                        title, f"typo in {role}", name, mistype, name, at, found.end(1)
+                    )
+        if not kind_of(function):
+            return
+
+        for arg in reversed(function.args.args[2 if role == "outcome" else 1 :]):
+            title = f"parameter {arg.arg} of {name}"
+            yield from change(title, f"parameter of {role}", name, rename_parameter, name, arg.arg)
+        yield from change(f"{role} {name}", f"name of {role}", name, rename_definition, name)
+
+    def of_class(kind: ast.ClassDef) -> Iterator[Change]:
+        """Each class travels in other ways, so its changes are kinds of their own."""
+        name = kind.name
+        for field in reversed([field for field in fields_of(kind) if field not in renamed]):
+            renamed.add(field)
+            title = f"field {field} of {name}"
+            yield from change(title, f"field of {name}", name, rename_field, field)
+        yield from change(f"class {name}", f"name of {name}", name, rename_definition, name)
+
+    renamed: set[str] = set()
     for it in tree.body:
         if isinstance(it, FUNCTIONS):
-            for at, node in enumerate(ast.walk(it)):
-                text = str(node.value) if isinstance(node, ast.Constant) else ""
-                for place in PLACES if re.match(r"\s*(SELECT|INSERT|UPDATE)", text) else ():
-                    if found := re.search(place, text):
-                        title = f"typo in {found[1]} in line {node.lineno} of {it.name}"
-                        yield from change(title, it.name, mistype, it.name, at, found.end(1))
-        if isinstance(it, FUNCTIONS) and (kind := kind_of(it)):
-            yield from change(f"{kind} {it.name}", it.name, rename_definition, it.name)
-            for arg in it.args.args[2 if kind == "outcome" else 1 :]:
-                title = f"parameter {arg.arg} of {it.name}"
-                yield from change(title, it.name, rename_parameter, it.name, arg.arg)
+            yield from of_function(it)
         if isinstance(it, ast.ClassDef):
-            yield from change(f"class {it.name}", it.name, rename_definition, it.name)
-            for name in sorted(fields_of(it) - fields):
-                fields.add(name)
-                yield from change(f"field {name} of {it.name}", it.name, rename_field, name)
+            yield from of_class(it)
+
+
+def all_with_former_names(source: str) -> Change:
+    """None of these changes may be refused, so one dry run can judge them all."""
+    kept = [change for change in changes(source) if change.has_former_name]
+
+    def edit(tree: ast.Module) -> None:
+        # The other edits look for a definition by its old name.
+        for change in sorted(kept, key=lambda change: change.kind.startswith("name of")):
+            change.edit(tree)
+
+    return Change("each name, with its former name", "all", True, source, kept[0].owner, edit)
+
+
+def replaced(source: str, title: str, owner: str, old: str, new: str) -> Change:
+    assert source.count(old) == 1, old
+
+    def edit(tree: ast.Module) -> None:
+        tree.body = ast.parse(source.replace(old, new)).body
+
+    return Change(title, title, False, source, owner, edit)
+
+
+def role_of(function: Any, source: str) -> str:
+    """A dry run finds a step in the journal of its workflow, and other work in its own table."""
+    if any("app.every" in ast.unparse(it) for it in function.decorator_list):
+        return "schedule"
+    is_step = re.search(rf"flow\.\w+\({function.name}\b", source)
+    return "step" if is_step else kind_of(function) or "helper"
 
 
 def kind_of(function: Any) -> str | None:
@@ -68,9 +116,9 @@ def kind_of(function: Any) -> str | None:
     return found and found[1].replace("every", "timer")
 
 
-def fields_of(kind: ast.ClassDef) -> set[str]:
-    declared = {ast.unparse(it.target) for it in kind.body if isinstance(it, ast.AnnAssign)}
-    return declared | set(re.findall(r"self\.(\w+) =", ast.unparse(kind)))
+def fields_of(kind: ast.ClassDef) -> list[str]:
+    declared = [ast.unparse(it.target) for it in kind.body if isinstance(it, ast.AnnAssign)]
+    return declared + re.findall(r"self\.(\w+) =", ast.unparse(kind))
 
 
 def users(tree: ast.Module, owner: str) -> dict[str, str]:
@@ -114,8 +162,8 @@ def rename_definition(tree: ast.Module, keeps: bool, name: str) -> None:
     if keeps and isinstance(it, ast.ClassDef):
         it.decorator_list.insert(0, expression(f"named({name!r})"))
     elif keeps:
-        [old] = it.decorator_list
-        it.decorator_list = [new := old if isinstance(old, ast.Call) else ast.Call(old, [], [])]
+        old = it.decorator_list[-1]
+        it.decorator_list[-1] = new = old if isinstance(old, ast.Call) else ast.Call(old, [], [])
         new.keywords.append(ast.keyword("name", ast.Constant(name)))
 
 

@@ -1,4 +1,8 @@
-"""A second program for test_judge_upgrades.py. It has what the shop lacks: outcomes, kept messages and defaults."""
+"""A second program for test_judge_upgrades.py. It has what the shop lacks: outcomes, kept messages and defaults.
+
+The last parameter or field has a default, and its stored value differs from that default. So if it
+is dropped, nothing fails by itself, and only the dry run can tell.
+"""
 
 from dataclasses import dataclass
 from datetime import timedelta
@@ -55,8 +59,10 @@ class Closed(Refused):
 @app.command
 def sign_up(tx: Transaction, who: str, cents: int, rebate: int = 0) -> Account:
     account = tx.one(Account, "INSERT INTO accounts VALUES (?, ?, '1', 1) RETURNING *", who, cents)
-    tx.start(dunning, who, Plan(100, rebate), id=who)
-    tx.after(timedelta(hours=1), welcome, who, Letter("welcome", True))
+    tx.start(dunning, who, Plan(100, rebate), 20, id=who)
+    tx.effect(post, who, Letter("welcome", True), "de")
+    # This timer does not fire before the dry run, so the log cannot show what it needs.
+    tx.after(timedelta(days=30), follow_up, who, Letter("how is it?", True), "asked")
     return account
 
 
@@ -69,20 +75,20 @@ def change_card(tx: Transaction, who: str, number: str) -> None:
 
 @app.command
 def top_up(tx: Transaction, who: str, cents: int) -> None:
-    tx.effect(collect, who, cents)
+    tx.effect(collect, who, cents, "CHF")
 
 
 @app.workflow
-async def dunning(flow: Flow, who: str, plan: Plan) -> str:
+async def dunning(flow: Flow, who: str, plan: Plan, hours: int = 900) -> str:
     try:
         debited = await flow.call(debit, who, plan.fee - plan.discount)
     except TooLittle as error:
-        await flow.effect(post, who, Letter(f"{error.missing} are missing"))
+        await flow.effect(remind, who, error.missing)
         debited = Debited()
     if debited.is_paid:
         await flow.sleep(timedelta(days=30))
         return "paid"
-    await flow.sleep(timedelta(hours=20))
+    await flow.sleep(timedelta(hours=hours))
     try:
         new = await flow.receive(NewCard, timeout=timedelta(hours=1))
     except TimedOut:
@@ -112,28 +118,35 @@ def close(tx: Transaction, who: str) -> None:
 
 
 @app.timer
-def welcome(tx: Transaction, who: str, letter: Letter) -> None:
-    tx.sql("INSERT INTO events (name, what) VALUES (?, ?)", who, letter.subject)
+def follow_up(tx: Transaction, who: str, letter: Letter, event: str = "followed up") -> None:
+    tx.sql("INSERT INTO events (name, what) VALUES (?, ?)", who, event)
     tx.effect(post, who, letter)
 
 
 @app.effect
-def post(effect: Effect, who: str, letter: Letter) -> None:
-    print(f"to {who}: {letter.subject}{'!' * letter.is_urgent}")
+def post(effect: Effect, who: str, letter: Letter, language: str = "en") -> None:
+    print(f"to {who} in {language}: {letter.subject}{'!' * letter.is_urgent}")
 
 
-@app.effect(at_once=10, key=lambda who, cents: f"{who}/{cents}")
-def collect(effect: Effect, who: str, cents: int) -> Debited:
-    print(f"collecting {cents} from {who}")
+@app.effect
+def remind(effect: Effect, who: str, cents: int) -> None:
+    print(f"to {who}: {cents} are missing")
+
+
+@app.effect(at_once=10, key=lambda who, cents, **_: f"{who}/{cents}")
+def collect(effect: Effect, who: str, cents: int, currency: str = "EUR") -> Debited:
+    print(f"collecting {cents} {currency} from {who}")
     return Debited(True)
 
 
 @app.outcome(collect)
-def collected(tx: Transaction, outcome: Outcome[Debited], who: str, cents: int) -> None:
+def collected(
+    tx: Transaction, outcome: Outcome[Debited], who: str, cents: int, currency: str = "EUR"
+) -> None:
     if outcome.result and outcome.result.is_paid:
         tx.sql("UPDATE accounts SET credit = credit + ? WHERE name = ?", cents, who)
     else:
-        tx.sql("INSERT INTO events (name, what) VALUES (?, 'declined')", who)
+        tx.sql("INSERT INTO events (name, what) VALUES (?, ?)", who, f"{currency} declined")
 
 
 @app.every("0 4 * * *")

@@ -119,6 +119,16 @@ async def fill_journal(flow: Flow, size: int) -> None:
         await flow.all(*[flow.call(take, "a" * it) for it in sizes[at:at + 8]])
 
 
+async def take_steps(flow: Flow, count: int, step: Callable[[], Any], at_once: int) -> int:
+    """Each wait replays the whole journal, so only the last steps come one by one."""
+    together = (count - 2) // at_once * at_once
+    for _ in range(together // at_once):
+        await flow.all(*[step() for _ in range(at_once)])
+    for _ in range(count - together):
+        await step()
+    return count
+
+
 def nested(depth: int) -> Any:
     return json.loads("[" * depth + "]" * depth)
 
@@ -186,52 +196,51 @@ class Limit(NamedTuple):
     most: int
     probe: Probe
     slack: int = 0
-    is_slow: bool = False
 
 
 RECEIVE = "len((await flow.receive(Message)).text)"
 LIMITS = {
     "request of a command": Limit(MIB, lambda box, n, _: box.call(take, argument(n, "take "))),
-    "request with a key": Limit(MIB, lambda box, n, id: box.with_key(id).call(take, argument(n, f'take  {{"key":"{id}"}}')), is_slow=True),
+    "request with a key": Limit(MIB, lambda box, n, id: box.with_key(id).call(take, argument(n, f'take  {{"key":"{id}"}}'))),
     "request of a query": Limit(MIB, lambda box, n, _: box.query(look, argument(n, "look "))),
-    "statement of sql": Limit(MIB, lambda box, n, _: box.sql("SELECT 1".ljust(n)), 64, True),
+    "statement of sql": Limit(MIB, lambda box, n, _: box.sql("SELECT 1".ljust(n)), 64),
     "result of a command": Limit(2 * MIB, lambda box, n, _: box.call(give, n)),
-    "result of a command with a key": Limit(2 * MIB, lambda box, n, id: box.with_key(id).call(give, n), is_slow=True),
-    "result of a query": Limit(2 * MIB, query("value(n)"), is_slow=True),
-    "result of sql": Limit(2 * MIB, lambda box, n, _: box.sql("SELECT printf('%.*c', ?, 'a') AS a", n), 64, True),
+    "result of a command with a key": Limit(2 * MIB, lambda box, n, id: box.with_key(id).call(give, n)),
+    "result of a query": Limit(2 * MIB, query("value(n)")),
+    "result of sql": Limit(2 * MIB, lambda box, n, _: box.sql("SELECT printf('%.*c', ?, 'a') AS a", n), 64),
     "idempotency key": Limit(255, lambda box, n, id: box.with_key(id.ljust(n)).call(take, "")),
     "arguments of a timer": Limit(STEP, command("tx.after(SECOND, take, argument(n)) and None")),
-    "result of a timer": Limit(2 * MIB, command("tx.after(SECOND, give, n) and None"), is_slow=True),
+    "result of a timer": Limit(2 * MIB, command("tx.after(SECOND, give, n) and None")),
     "arguments of an effect": Limit(STEP, command("tx.effect(send, argument(n)) and None")),
     "result of an effect": Limit(STEP, outcome(lambda n: (value(n),))),
     "id of a workflow": Limit(200, command("tx.start(carry, '', id=id.ljust(n))")),
     "arguments of a workflow": Limit(STEP, command("tx.start(carry, argument(n), id=id)")),
-    "arguments of again": Limit(STEP, workflow("await flow.child(carry, str(n))"), is_slow=True),
+    "arguments of again": Limit(STEP, workflow("await flow.child(carry, str(n))")),
     "result of a workflow": Limit(STEP, workflow("value(n)")),
     "arguments of a command as a step": Limit(STEP, workflow("await flow.call(take, argument(n))")),
     "result of a command as a step": Limit(STEP, workflow("len(await flow.call(give, n))")),
     "arguments of an effect as a step": Limit(STEP, workflow("await flow.effect(send, argument(n))")),
     "result of an effect as a step": Limit(STEP, workflow("len(await flow.effect(send, ''))", finish(lambda n: (value(n),)))),
-    "arguments of a child": Limit(STEP, workflow("await flow.child(carry, argument(n))"), is_slow=True),
-    "result of a child": Limit(STEP, workflow("len(await flow.child(work, 'value(n)', n))"), is_slow=True),
+    "arguments of a child": Limit(STEP, workflow("await flow.child(carry, argument(n))")),
+    "result of a child": Limit(STEP, workflow("len(await flow.child(work, 'value(n)', n))")),
     "message": Limit(STEP, workflow(RECEIVE, command("tx.send(id, Message(argument(n)))"))),
-    "waiting messages": Limit(1000, workflow("await flow.sleep(SECOND * 60)", command("[tx.send(id, Message('')) for _ in range(n)]")), is_slow=True),
-    "steps of one wait": Limit(1000, workflow("await flow.all(*[flow.call(take, '') for _ in range(n)])"), is_slow=True),
-    "steps of a journal": Limit(1000, workflow("[await flow.call(take, '') for _ in range(n)]"), is_slow=True),
-    "bytes of a journal, in arguments": Limit(12 * MIB, workflow("await fill_journal(flow, n)"), 2 * KIB, True),
-    "bytes of a journal, in results of 256 KiB": Limit(49, workflow("[len(await flow.call(give, STEP)) for _ in range(n)]"), 2, True),
+    "waiting messages": Limit(1000, workflow("await flow.sleep(SECOND * 60)", command("[tx.send(id, Message('')) for _ in range(n)]"))),
+    "steps of one wait": Limit(1000, workflow("await flow.all(*[flow.call(take, '') for _ in range(n)])")),
+    "steps of a journal": Limit(1000, workflow("await take_steps(flow, n, lambda: flow.call(take, ''), 199)")),
+    "bytes of a journal, in arguments": Limit(12 * MIB, workflow("await fill_journal(flow, n)"), 2 * KIB),
+    "bytes of a journal, in results of 256 KiB": Limit(49, workflow("await take_steps(flow, n, lambda: flow.call(give, STEP), 15)"), 2),
     "names of flow.changed": Limit(100, workflow("[flow.changed(str(it)) for it in range(n)]")),
     "name of flow.changed": Limit(100, workflow("flow.changed('a' * n)")),
-    "parameters of a statement": Limit(32_766, query("db.sql('SELECT 1 IN (?)', [*range(n)])"), is_slow=True),
-    "open savepoints": Limit(1000, command("nest(tx, n)"), is_slow=True),
-    "rows of a query's statement": Limit(100_000, query("len(db.sql(COUNT + ' SELECT n FROM c', n))"), is_slow=True),
-    "rows of a command's statement": Limit(100_000, command("len(tx.sql(COUNT + ' SELECT n FROM c', n))"), is_slow=True),
+    "parameters of a statement": Limit(32_766, query("db.sql('SELECT 1 IN (?)', [*range(n)])")),
+    "open savepoints": Limit(1000, command("nest(tx, n)")),
+    "rows of a query's statement": Limit(100_000, query("len(db.sql(COUNT + ' SELECT n FROM c', n))")),
+    "rows of a command's statement": Limit(100_000, command("len(tx.sql(COUNT + ' SELECT n FROM c', n))")),
     "rows of RETURNING": Limit(100_000, command(
-        "len(tx.sql(COUNT + ' INSERT INTO heap SELECT n FROM c RETURNING 1', n) + tx.sql('DELETE FROM heap'))"), is_slow=True),
-    "bytes of the rows of a statement": Limit(8 * MIB, query("len(db.one(str, 'SELECT ?', 'a' * n))"), 64, True),
-    "value of a statement": Limit(8 * MIB, command("tx.sql('SELECT length(?)', 'a' * n)"), is_slow=True),
-    "bytes of a row": Limit(8 * MIB, command("[tx.sql('INSERT INTO heap VALUES (?)', 'a' * n), tx.sql('DELETE FROM heap')]"), 64, True),
-    "writes of a command": Limit(64 * MIB, command("fill(tx, n)"), 1024, True),
+        "len(tx.sql(COUNT + ' INSERT INTO heap SELECT n FROM c RETURNING 1', n) + tx.sql('DELETE FROM heap'))")),
+    "bytes of the rows of a statement": Limit(8 * MIB, query("len(db.one(str, 'SELECT ?', 'a' * n))"), 64),
+    "value of a statement": Limit(8 * MIB, command("tx.sql('SELECT length(?)', 'a' * n)")),
+    "bytes of a row": Limit(8 * MIB, command("[tx.sql('INSERT INTO heap VALUES (?)', 'a' * n), tx.sql('DELETE FROM heap')]"), 64),
+    "writes of a command": Limit(64 * MIB, command("fill(tx, n)"), 1024),
     "digits of a decimal number": Limit(25_000, query("db.sql('SELECT decimal_add(?, 0)', '1' * n)")),
     "pattern of REGEXP": Limit(10_000, query("db.sql('SELECT 1 REGEXP ?', 'a' * n)")),
 }

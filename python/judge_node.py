@@ -9,16 +9,19 @@ import functools
 import importlib
 import json
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from outrigger import App, AppClient, Effect, Flow, Reader, Refused, Transaction, Workflow
 
 STRETCH = 100_000  # A millisecond of the test takes 100 s.
-PATIENCE_S = 300  # A journal at its limit takes a minute on a busy machine.
+PATIENCE_S = 300  # A journal at its limit can take a minute on a busy machine.
+START = datetime(2026, 1, 1, tzinfo=timezone.utc)  # Of the time of the test, as in a sandbox.
 MAIN = """import sys
 sys.path.append({folder!r})
 import judge_node
@@ -37,7 +40,7 @@ def serve(module: str, name: str, words: str) -> None:
         def waiting(effect: Effect, **_: Any) -> Any:
             Path(words, f"{effect.id}.began").touch()
             while not (file := Path(words, effect.id)).exists():
-                time.sleep(0.005)
+                time.sleep(0.02)
             result, error = json.loads(file.read_text())
             if error is not None:
                 raise Refused(error)
@@ -54,6 +57,8 @@ def serve(module: str, name: str, words: str) -> None:
     Transaction.after = lambda tx, delay, /, *args, **kwargs: after(tx, delay * STRETCH, *args, **kwargs)
     Flow.sleep = lambda flow, delay: sleep(flow, delay * STRETCH)
     Flow.receive = lambda flow, kind, timeout=None: receive(flow, kind, timeout and timeout * STRETCH)
+    # The program of the cases shares its file with a test, and pytest would be most of the start of each process.
+    sys.modules["pytest"] = mock.Mock()
     app = getattr(importlib.import_module(module), name)
     if app._workflows:
         app.query(describe_workflow)
@@ -89,6 +94,32 @@ class Node:
     def forget(self) -> None:
         """From now on, only new timers and effects count, as in a new sandbox."""
         self._first_entry = self.sql("SELECT entry FROM outrigger_position")[0][0] + 1
+        self._now_ms = 0
+
+    def clear(self) -> None:
+        """Ends all work but the schedules, so that the next case can have this node. The rows stay."""
+        effects = self.effects
+        for (id,) in self.sql("SELECT id FROM outrigger_workflows WHERE ended_ms ISNULL AND parent ISNULL"):
+            self._outrigger("workflows", "drop", id).check_returncode()
+        for effect in effects:
+            self._end_effect(effect, None, "its case is over")
+        until(lambda: not self.effects)
+
+        for id, has_failed in self.sql("SELECT entry || '-' || number, failed_entry FROM outrigger_work WHERE rule ISNULL"):
+            self._outrigger("timers", "drop" if has_failed else "cancel", id).check_returncode()
+        self._due_ms = {}
+        self.forget()
+
+    @property
+    def now(self) -> datetime:
+        return START + timedelta(milliseconds=self._now_ms)
+
+    def export(self, file: Path) -> None:
+        self._outrigger("export", str(file)).check_returncode()
+
+    def write(self, statement: str) -> None:
+        """As an operator, and as `Sandbox.connect` does."""
+        self._outrigger("sql", "--write", statement).check_returncode()
 
     def with_key(self, key: str) -> "Node":
         self._key = key
@@ -115,18 +146,24 @@ class Node:
 
     @property
     def effects(self) -> list[Effect]:
-        rows = self.sql("SELECT id, name, args FROM outrigger_effects WHERE entry >= ? ORDER BY entry, number", self._first_entry)
-        return [Effect({"id": id, "name": name, "time_ms": 0, "data": json.loads(args)}) for id, name, args in rows]
+        def effect(id: str, name: str, args: str, is_withdrawn: int | None) -> Effect:
+            found = Effect({"id": id, "name": name, "time_ms": 0, "data": json.loads(args)})
+            found.is_cancelled = bool(is_withdrawn)
+            return found
+
+        select = "SELECT id, name, args, is_withdrawn FROM outrigger_effects WHERE entry >= ? ORDER BY entry, number"
+        return [effect(*row) for row in self.sql(select, self._first_entry)]
 
     def finish(self, effect: Effect, result: object = None, error: str | None = None) -> None:
         def has_ended() -> bool:
+            if all(it.id != effect.id for it in self.effects):
+                return True
             listed = json.loads(self._outrigger("effects", "--output=json").stdout)["effects"]
             if errors := [it["error"] for it in listed if it["id"].endswith(effect.id) and it.get("error")]:
                 raise WorkFailed(errors[0])
-            return all(it.id != effect.id for it in self.effects)
+            return False
 
-        (word := self._folder / "word").write_text(json.dumps([result, error]))
-        word.rename(self._folder / "words" / effect.id)
+        self._end_effect(effect, result, error)
         until(has_ended)
         self._settle()
 
@@ -154,6 +191,10 @@ class Node:
         if tried.returncode and (forced := self._outrigger("upgrade", "--force")).returncode:
             raise WorkFailed(forced.stdout + forced.stderr)
         self._settle()
+
+    def _end_effect(self, effect: Effect, result: object, error: str | None) -> None:
+        (word := self._folder / "word").write_text(json.dumps([result, error]))
+        word.rename(self._folder / "words" / effect.id)
 
     def _write_program(self, name: str) -> Path:
         text = MAIN.format(folder=str(Path(__file__).parent), module=self._module.__name__, name=name, words=str(self._folder / "words"))
@@ -188,6 +229,8 @@ class Node:
 
 def until(holds: Callable[[], bool]) -> None:
     deadline = time.monotonic() + PATIENCE_S
+    pause_s = 0.005
     while not holds():
         assert time.monotonic() < deadline, "the node has not come to rest"
-        time.sleep(0.005)
+        time.sleep(pause_s)
+        pause_s = min(2 * pause_s, 0.1)  # Each look costs the node a request.

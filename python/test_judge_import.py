@@ -1,6 +1,7 @@
 """The judge of imports: rows from a real PostgreSQL must be equal through the same models.
 
-A seed draws the rows. They come as each kind of dump, and as CSV. The models read each value, and
+The covering rows have the edges of each type, and a seed draws more rows. They come as each kind of
+dump, and as CSV. The models read each value, and
 look for its row by that value; so does plain SQL, in a table that was written by hand. Needs
 `outrigger` on the path. The long form:
 
@@ -9,7 +10,7 @@ look for its row by that value; so does plain SQL, in a table that was written b
 
 import contextlib
 import enum
-import os
+import itertools
 import random
 import struct
 import subprocess
@@ -19,11 +20,12 @@ from collections.abc import Callable, Iterator
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 import sqlalchemy as sa
 from judge_postgres import Postgres
+from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 from outrigger.alembic import next_migration
 from outrigger.sqlalchemy import engine
 from sqlalchemy.dialects import postgresql
@@ -31,8 +33,6 @@ from test_clients import dev
 
 from outrigger import App, Reader, Sandbox
 
-INPUTS = int(os.environ.get("JUDGE_INPUTS", "200"))
-SEED = int(os.environ.get("JUDGE_SEED", "1"))
 ROWS_OF_IMPORT = 5000
 WAYS = {
     "copy": [],
@@ -99,46 +99,117 @@ def array(item: Any) -> Any:
     return sa.JSON(none_as_null=True).with_variant(postgresql.ARRAY(item), "postgresql")
 
 
-# For each column: its type in a model; its type by hand, and as plain SQL reads it; its values.
-COLUMNS: dict[str, tuple[Any, str, Any, Draw]] = {
-    "truth": (sa.Boolean, "BOOLEAN", bool, lambda draw: draw.random() < 0.5),
-    "whole": (sa.BigInteger, "INTEGER", int, integer),
-    "ratio": (sa.Double, "REAL", float, real),
-    "price": (
+class Column(NamedTuple):
+    model: Any  # Its type in a model.
+    by_hand: str  # Its type in the table that is written by hand, if that table has it.
+    plain: Any  # The type as which plain SQL reads it.
+    edges: list[Any]
+    draw: Draw | None = None  # Without it, a drawn row has one of the edges.
+
+
+TEXTS = ["", *PIECES, "".join(PIECES)]
+MOMENTS = [
+    datetime.fromisoformat(it + "+00:00")
+    for it in (
+        "0001-01-03 00:00:00",
+        "1850-06-01 12:00:00.000120",
+        "1969-12-31 23:59:59.999999",
+        "2024-02-29 23:30:00.500000",
+        "2024-10-27 00:30:00.123000",  # In Berlin, these two have the same time of day.
+        "2024-10-27 01:30:00.123000",
+        "2026-01-01 00:00:00",
+        "9999-12-29 10:00:10",
+    )
+]
+INTERVALS = [
+    *(timedelta(days=it) for it in (0, 1, -1, 400)),
+    *(timedelta(seconds=it) for it in (0.000001, -0.5, 59, -3661.25, 90_000, -90_000)),
+]
+FLOATS = [0.1, 0.1 + 0.2, 2.0, -2.5, 1e20, 5e-324, 1.7976931348623157e308, float("-inf")]
+DECIMALS = "0 -0.5 1.10 100 1E-30 9007199254740993 -123456789012345678901234567890.123"
+PRICES = ["0.00", "-0.05", "9.10", "100.00", "9999999999.99"]
+DOCUMENTS = [True, 0, -(2**63), 0.1, "7", "null", [], {}, {"".join(PIECES): [None, 1.5, TEXTS]}]
+JSON = sa.JSON(none_as_null=True)
+COLUMNS = {
+    "truth": Column(sa.Boolean, "BOOLEAN", bool, [True, False]),
+    "small": Column(sa.SmallInteger, "INTEGER", int, [-(2**15), 2**15 - 1]),
+    "whole": Column(
+        sa.BigInteger, "INTEGER", int, [0, -1, 2**53 + 1, -(2**63), 2**63 - 1], integer
+    ),
+    "single": Column(sa.REAL, "REAL", float, [0.5, -3.0, float("inf")]),
+    "ratio": Column(sa.Double, "REAL", float, FLOATS, real),
+    "price": Column(
         sa.Numeric(12, 2),
         "TEXT COLLATE decimal",
         Decimal,
+        [*map(Decimal, PRICES)],
         lambda draw: Decimal(integer(draw, 30)).scaleb(-2),
     ),
-    "exact": (
+    "exact": Column(
         sa.Numeric,
         "TEXT COLLATE decimal",
         Decimal,
+        [*map(Decimal, DECIMALS.split())],
         lambda draw: Decimal(integer(draw, 80)).scaleb(draw.randrange(-30, 3)),
     ),
-    'Odd "name"': (sa.Text, "TEXT", str, text),
-    "mood": (sa.Enum(Mood), "", None, lambda draw: draw.choice([*Mood])),
-    "uid": (sa.Uuid, "TEXT", uuid.UUID, lambda draw: uuid.UUID(int=abs(integer(draw, 127)))),
-    "body": (sa.LargeBinary, "BLOB", bytes, lambda draw: draw.randbytes(draw.randrange(5))),
-    "day": (sa.Date, "DATE", date, lambda draw: moment(draw).date()),
-    "wake": (sa.Time, "TIME", time, lambda draw: moment(draw).time()),
-    "local": (sa.DateTime, "TIMESTAMP", datetime, lambda draw: moment(draw).replace(tzinfo=None)),
-    "zoned": (sa.DateTime(timezone=True), "TEXT", datetime, moment),
-    "pause": (sa.Interval, "TEXT", timedelta, interval),
-    "doc": (
-        sa.JSON(none_as_null=True).with_variant(postgresql.JSONB(none_as_null=True), "postgresql"),
+    'Odd "name"': Column(sa.Text, "TEXT", str, TEXTS, text),
+    "code": Column(sa.String(5), "VARCHAR(5)", str, ["007", " a ", "1e5"]),
+    "letters": Column(sa.CHAR(3), "TEXT", str, ["abc", "a"]),
+    "mood": Column(sa.Enum(Mood), "", None, [*Mood]),
+    "uid": Column(
+        sa.Uuid,
+        "TEXT",
+        uuid.UUID,
+        [uuid.UUID(int=it) for it in (0, 0x1E5, 2**127 // 7, 2**128 - 1)],
+        lambda draw: uuid.UUID(int=abs(integer(draw, 127))),
+    ),
+    "body": Column(
+        sa.LargeBinary,
+        "BLOB",
+        bytes,
+        [b"", b"12", b"\\x00", bytes(range(256))],
+        lambda draw: draw.randbytes(draw.randrange(5)),
+    ),
+    "day": Column(
+        sa.Date, "DATE", date, [it.date() for it in MOMENTS], lambda draw: moment(draw).date()
+    ),
+    "wake": Column(
+        sa.Time, "TIME", time, [it.time() for it in MOMENTS], lambda draw: moment(draw).time()
+    ),
+    "local": Column(
+        sa.DateTime,
+        "TIMESTAMP",
+        datetime,
+        [it.replace(tzinfo=None) for it in MOMENTS],
+        lambda draw: moment(draw).replace(tzinfo=None),
+    ),
+    "zoned": Column(sa.DateTime(timezone=True), "TEXT", datetime, MOMENTS, moment),
+    "pause": Column(sa.Interval, "TEXT", timedelta, INTERVALS, interval),
+    "doc": Column(
+        JSON.with_variant(postgresql.JSONB(none_as_null=True), "postgresql"),
         "",
         None,
+        DOCUMENTS,
         document,
     ),
-    "words": (array(sa.Text), "TEXT", list[str | None], items(text)),
-    "numbers": (array(sa.Integer), "TEXT", list[int | None], items(lambda draw: integer(draw, 31))),
+    "written": Column(JSON, "", None, DOCUMENTS, document),
+    "words": Column(
+        array(sa.Text), "TEXT", list[str | None], [[], [None], [""], TEXTS], items(text)
+    ),
+    "numbers": Column(
+        array(sa.Integer),
+        "TEXT",
+        list[int | None],
+        [[], [None, 0], [-(2**31), 2**31 - 1]],
+        items(lambda draw: integer(draw, 31)),
+    ),
+    "flags": Column(array(sa.Boolean), "", None, [[True, None, False]]),
 }
-BY_HAND = [name for name, it in COLUMNS.items() if it[1]]
+BY_HAND = [name for name, it in COLUMNS.items() if it.by_hand]
 # CSV does not tell their types, so the manual asks for a dump, or for a conversion.
-UNTOLD_BY_CSV = {"models": ["numbers"], "plain": ["numbers", "words", "pause"]}
+UNTOLD_BY_CSV = {"models": ["numbers", "flags"], "plain": ["numbers", "words", "pause"]}
 # SQL compares JSON as text, so no program looks for it by its value.
-OF_JSON = ["doc", "words", "numbers"]
+OF_JSON = ["doc", "written", "words", "numbers", "flags"]
 # Each must give the right row, or be refused.
 ODD_VALUES = [
     ("zoned", "infinity"),
@@ -157,7 +228,7 @@ ODD_VALUES = [
 
 def table(name: str, metadata: sa.MetaData, columns: list[str]) -> sa.Table:
     key = sa.Column("id", sa.Integer, primary_key=True)
-    return sa.Table(name, metadata, key, *(sa.Column(it, COLUMNS[it][0]) for it in columns))
+    return sa.Table(name, metadata, key, *(sa.Column(it, COLUMNS[it].model) for it in columns))
 
 
 MODELS, OTHERS = sa.MetaData(), sa.MetaData()
@@ -169,7 +240,7 @@ def quoted(name: str) -> str:
 
 
 def schema() -> str:
-    by_hand = ", ".join(f"{quoted(it)} {COLUMNS[it][1]}" for it in BY_HAND)
+    by_hand = ", ".join(f"{quoted(it)} {COLUMNS[it].by_hand}" for it in BY_HAND)
     generated = next_migration(App("judged", {}, edition=2027), MODELS)
     return f"{generated}CREATE TABLE plain (id INTEGER PRIMARY KEY AUTOINCREMENT, {by_hand});"
 
@@ -247,7 +318,7 @@ class Move:
                 select = f"SELECT id FROM (VALUES {pairs}), plain WHERE id = column1 AND {quoted(name)} = column2"
                 return db.all(int, select, *(it for row in rows for it in row))
 
-            kind = tuple[int, COLUMNS[name][2] | None]
+            kind = tuple[int, COLUMNS[name].plain | None]
             values = db.all(kind, f"SELECT id, {quoted(name)} FROM plain")
             wrong.update(self.differing(way, PLAIN.c[name], values, find))
 
@@ -298,37 +369,64 @@ def move(postgres: Postgres, tmp_path_factory: pytest.TempPathFactory) -> Iterat
         yield Move(postgres, tmp_path_factory.mktemp("import"), stack)
 
 
+class Batch(NamedTuple):
+    way: str
+    zone: str
+    rows: list[dict[str, Any]]
+
+
+def covering() -> Iterator[Batch]:
+    """Each edge comes in each way. Each zone has a way."""
+    count = 1 + max(len(column.edges) for column in COLUMNS.values())
+    values = [itertools.cycle([None, *column.edges]) for column in COLUMNS.values()]
+    rows = [dict(zip(COLUMNS, row)) for row in itertools.islice(zip(*values), count)]
+    assert len(ZONES) <= len(WAYS)
+    for way, zone in zip(reversed(WAYS), itertools.cycle(reversed(ZONES))):
+        yield Batch(way, zone, rows)
+
+
+def drawn() -> Iterator[Batch]:
+    def value(column: Column) -> Any:
+        if draw.random() < 0.1:
+            return None
+        return column.draw(draw) if column.draw else draw.choice(column.edges)
+
+    draw = random.Random(SEED)
+    size = min(ROWS_OF_IMPORT, DRAWN_INPUTS // len(WAYS) + 1)
+    for done, way in zip(range(0, DRAWN_INPUTS, size), itertools.cycle(WAYS)):
+        count = min(size, DRAWN_INPUTS - done)
+        rows = [{name: value(column) for name, column in COLUMNS.items()} for _ in range(count)]
+        yield Batch(way, draw.choice(ZONES), rows)
+
+
 @pytest.mark.first_python
+@naming_the_seed()
 def test_imported_rows_are_read_and_found_as_in_postgresql(move: Move) -> None:
-    counts: Counter[str] = Counter(equal=0, refused=0, different=0)
-    size = min(ROWS_OF_IMPORT, -(-INPUTS // len(WAYS)))
-    for number, done in enumerate(range(0, INPUTS, size)):
-        draw, way = random.Random(f"{SEED}/{done}"), [*WAYS][number % len(WAYS)]
-        move.clear(ZONES[(SEED + number) % len(ZONES)])
-        rows = [
-            {"id": done + at + 1}
-            | {name: None if draw.random() < 0.1 else it[3](draw) for name, it in COLUMNS.items()}
-            for at in range(min(size, INPUTS - done))
-        ]
+    counts = Counter[str]()
+    for batch in itertools.chain(covering(), drawn()):
+        move.clear(batch.zone)
+        rows = [{"id": id} | row for id, row in enumerate(batch.rows, 1)]
         move.source.execute(MODEL.insert(), rows)
         move.source.exec_driver_sql(
             f"INSERT INTO plain SELECT id, {', '.join(map(quoted, BY_HAND))} FROM models"
         )
-        counts.update(move.judge(way, len(rows)))
-    print(f"imports, seed {SEED}: {dict(counts)}")
-    assert counts["different"] == 0
-    assert counts["equal"] == INPUTS
+        counts.update(move.judge(batch.way, len(rows)))
+    print_counts("import", counts)
+    assert counts["equal"] == counts.total(), counts
 
 
 @pytest.mark.first_python
 def test_odd_value_is_imported_rightly_or_refused_with_its_line(move: Move) -> None:
-    counts: Counter[str] = Counter(equal=0, refused=0, different=0)
+    """In the short form, the values take turns at the two ways."""
+    counts = Counter[str]()
     for number, (name, value) in enumerate(ODD_VALUES):
-        move.clear("UTC")
-        move.source.exec_driver_sql(f"INSERT INTO models ({name}) VALUES ('{value}')")
-        counts.update(move.judge([*WAYS][(SEED + number) % 2], 1))
-    print(f"odd values: {dict(counts)}")
-    assert (counts["different"], counts["equal"]) == (0, 2)
+        ways = ["copy", "inserts"]
+        for way in ways if DRAWN_INPUTS else [ways[number % 2]]:
+            move.clear("UTC")
+            move.source.exec_driver_sql(f"INSERT INTO models ({name}) VALUES ('{value}')")
+            counts.update(move.judge(way, 1))
+    assert counts["different"] == 0
+    assert counts["equal"] == (4 if DRAWN_INPUTS else 2)
 
 
 @pytest.mark.first_python

@@ -1,15 +1,20 @@
 """The judge for `Sandbox`: a real node has the right answer. Needs `outrigger` on the path.
 
-Both get the shared cases, and each limit from both sides. `JUDGE_INPUTS=1 pytest -s` runs all of them, and prints the counts.
+Both get each shared case, a delay in each unit, and each limit from both sides. The long form adds delays that a seed
+draws, the sizes far beyond the limits, and the very byte of each limit at which the node counts bytes of its own:
+
+    JUDGE_INPUTS=5000 JUDGE_SEED=7 pytest -s python/test_judge_sandbox.py
 """
 
 import bisect
 import collections
 import functools
+import inspect
 import json
-import os
+import random
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
 
@@ -18,15 +23,15 @@ import pytest
 import test_cases
 from judge_limits import LIMITS, MIB, OTHER_SIZES, Limit, Probe
 from judge_node import Node, WorkFailed
+from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 from test_cases import CASES, take
 
 from outrigger import CommandFailed, QueryFailed, Refused, Sandbox
 
-IS_WHOLE = bool(os.environ.get("JUDGE_INPUTS"))
+Steps = list[dict[str, Any]]
 CLOCK = re.compile(r"20\d\d-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?|(?<=after )\d+(?= ms)")
 LONG_RESULT = re.compile(r"has happened, .* its result has more than")  # An operator and a test get other sentences.
-# A case that leaves more than notes behind needs a node of its own. The short form has time for only one.
-SHORT_CASES = ["workflow compensates after a timeout"]
+UNITS_MS = [1, 1000, 60_000, 3_600_000, 86_400_000]
 # The beginning of a case's name: a text in its first step that a node cannot take, and why.
 UNCHECKED = {
     "idempotency key gives": ("86400000", "no command lets a key expire"),
@@ -54,14 +59,12 @@ def is_same_error(right: Exception, found: Exception) -> bool:
 
 class Verdicts:
     def __init__(self) -> None:
-        self.counts = collections.Counter({"equal": 0, "refused by both": 0, "different": 0})
+        self.counts = collections.Counter[str]()
         self.faults: list[str] = []
 
     def compare(self, what: str, right: Any, found: Any) -> None:
         if isinstance(right, str) and isinstance(found, str):
-            verdict = "equal" if CLOCK.sub("", right) == CLOCK.sub("", found) else "different"
-            if verdict == "equal" and right != found:
-                self.skip(f"the time in {what}", "a node has the real time")
+            verdict = "equal" if right == found else "different"
         else:
             are_errors = isinstance(right, Exception) and isinstance(found, Exception)
             verdict = "refused by both" if are_errors and is_same_error(right, found) else "different"
@@ -69,13 +72,23 @@ class Verdicts:
         if verdict == "different":
             self.faults.append(f"{what}\n  node:    {brief(right)}\n  sandbox: {brief(found)}")
 
-    def skip(self, what: str, why: str) -> None:
-        print(f"not checked: {what}, because {why}")
-
-    def close(self, least_equal: int) -> None:
-        print(*self.faults, dict(self.counts), sep="\n")
-        assert not self.faults
+    def check(self, least_equal: int) -> None:
+        assert not self.faults, "\n".join(self.faults)
         assert self.counts["equal"] >= least_equal
+
+
+@pytest.fixture(scope="module")
+def totals() -> Iterator[collections.Counter[str]]:
+    counts = collections.Counter[str]()
+    yield counts
+    print_counts("sandbox", counts)
+
+
+@pytest.fixture
+def verdicts(totals: collections.Counter[str]) -> Iterator[Verdicts]:
+    own = Verdicts()
+    yield own
+    totals.update(own.counts)
 
 
 def brief(end: Any) -> str:
@@ -83,34 +96,118 @@ def brief(end: Any) -> str:
     return re.sub(r"a{20,}", lambda it: f"<{len(it[0])} a>", text)[:1000]
 
 
-def leaves_only_notes(steps: list[dict[str, Any]]) -> bool:
-    return all({"query", "sql"} & set(it) or it.get("call") in ("note", "write") and "key" not in it for it in steps)
+def timer_case(delays_ms: list[int]) -> Steps:
+    """Time passes to one millisecond before each timer, and then to the timer."""
+    steps: Steps = [{"call": "later", "args": {"ms": delay, "text": str(delay)}} for delay in delays_ms]
+    passed_ms = 0
+    for delay in sorted(delays_ms):
+        steps += [{"advance": delay - passed_ms - 1}, {"query": "notes"}, {"advance": 1}, {"query": "notes"}]
+        passed_ms = delay
+    return steps
 
 
-def judge_case(verdicts: Verdicts, node: Node, name: str) -> None:
-    mark, why = next((it for start, it in UNCHECKED.items() if name.startswith(start)), (None, ""))
+def timer_cases() -> dict[str, Steps]:
+    cases = {"delay in each unit": timer_case([*UNITS_MS, 3 * sum(UNITS_MS)])}
+    chance = random.Random(SEED)
+    for number in range(DRAWN_INPUTS // 250):
+        delays_ms = {chance.randint(1, 7 * chance.choice(UNITS_MS)) for _ in range(4)}
+        cases[f"drawn delays {number}"] = timer_case([*delays_ms])
+    return cases
+
+
+def with_own_ids(step: dict[str, Any], prefix: str) -> dict[str, Any]:
+    """A node keeps the workflows of earlier cases."""
+    if "workflow" in step:
+        return step | {"workflow": prefix + step["workflow"]}
+    if "id" in step.get("args", {}):
+        return step | {"args": step["args"] | {"id": prefix + step["args"]["id"]}}
+    return step
+
+
+def beside_the_answer(box: Sandbox | Node) -> Any:
+    """Returns what a step changes although few cases ask for it."""
+    return box.now.isoformat(), [(effect.name, effect.data, effect.is_cancelled) for effect in box.effects]
+
+
+def judge_case(verdicts: Verdicts, node: Node, name: str, steps: Steps, prefix: str = "") -> None:
+    unchecked = next((text for start, (text, _) in UNCHECKED.items() if name.startswith(start)), None)
     with Sandbox(test_cases.app) as box:
-        for number, step in enumerate(CASES[name], 1):
-            if mark and mark in json.dumps(step):
-                verdicts.skip(f"steps {number} to {len(CASES[name])} of '{name}'", why)
+        for number, step in enumerate((with_own_ids(it, prefix) for it in steps), 1):
+            if unchecked and unchecked in json.dumps(step):
                 break
-            verdicts.compare(f"step {number} of '{name}'", *(end_of(functools.partial(take, it, step)) for it in (node, box)))
+            what = f"step {number} of '{name}'"
+            right, found = (end_of(functools.partial(take, it, step)) for it in (node, box))
+
+            # A node has the real time, so the right times are those that the case expects.
+            expected = json.dumps(step.get("gives"))
+            if isinstance(right, str) and CLOCK.search(right):
+                assert CLOCK.sub("", right).replace(prefix, "") == CLOCK.sub("", expected), what
+                right, found = expected, found.replace(prefix, "") if isinstance(found, str) else found
+            verdicts.compare(what, right, found)
+
+            right, found = (end_of(functools.partial(beside_the_answer, it)) for it in (node, box))
+            if right != found:
+                verdicts.compare(f"time and effects after {what}", right, found)
+
+
+@pytest.fixture(scope="module")
+def shared_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    with Node.start(tmp_path_factory.mktemp("cases"), test_cases) as node:
+        yield node
+
+
+def emptied(node: Node) -> Node:
+    node.caller = None
+    node.clear()
+    for table in "notes", "timers":
+        node.call(test_cases.write, f"DELETE FROM {table}")
+    return node
 
 
 @pytest.mark.first_python
-def test_shared_cases_end_as_on_a_node(tmp_path: Path) -> None:
-    verdicts, plain = Verdicts(), [name for name, steps in CASES.items() if leaves_only_notes(steps)]
-    with Node.start(tmp_path / "plain", test_cases) as node:
-        for name in plain:
-            judge_case(verdicts, node, name)
-            node.call(test_cases.write, "DELETE FROM notes")
-    others = [name for name in CASES if name not in plain] if IS_WHOLE else SHORT_CASES
-    for number, name in enumerate(others):
-        with Node.start(tmp_path / str(number), test_cases) as node:
-            judge_case(verdicts, node, name)
-    if not IS_WHOLE:
-        verdicts.skip(f"{len(CASES) - len(plain) - len(others)} of {len(CASES)} cases", "JUDGE_INPUTS is not set")
-    verdicts.close(least_equal=225 if IS_WHOLE else 50)
+@naming_the_seed()
+def test_cases_end_as_on_a_node(verdicts: Verdicts, shared_node: Node, tmp_path: Path) -> None:
+    for number, (name, steps) in enumerate((CASES | timer_cases()).items()):
+        if any("upgrade" in step for step in steps):  # Nothing undoes a migration.
+            with Node.start(tmp_path / str(number), test_cases) as node:
+                judge_case(verdicts, node, name, steps)
+        else:
+            judge_case(verdicts, emptied(shared_node), name, steps, f"case {number}/")
+    verdicts.check(least_equal=250)
+
+
+@pytest.mark.first_python
+def test_sandbox_begins_with_an_export_and_at_a_time(verdicts: Verdicts, shared_node: Node, tmp_path: Path) -> None:
+    node = emptied(shared_node)
+    node.call(test_cases.note, "exported")
+    node.export(tmp_path / "export.sqlite")
+    # An export has the time of the node, and no time goes back.
+    start = datetime(2126, 3, 29, 1, 2, 3, 4000, timezone(timedelta(hours=-3.5)))
+
+    with Sandbox(test_cases.app, start, data=tmp_path / "export.sqlite") as box:
+        insert = "INSERT INTO notes (text) VALUES ('by an operator')"
+        node.write(insert)
+        connection = box.connect()
+        connection.execute(insert)
+        connection.commit()
+        connection.execute("DELETE FROM notes")
+        connection.rollback()
+
+        verdicts.compare("rows", *(json.dumps(it.sql("SELECT * FROM notes")) for it in (node, box)))
+        assert box.now == start
+        assert box.call(test_cases.context)["now"] == "2126-03-29 04:32:03.004000Z"
+    verdicts.check(least_equal=1)
+
+
+def test_judge_knows_each_method_and_argument() -> None:
+    """Give `Node` what is new in `Sandbox`, and use it in a case."""
+    def arguments(kind: type, name: str) -> list[str]:
+        member = getattr(kind, name)
+        return [*inspect.signature(member).parameters] if callable(member) else []
+
+    assert arguments(Sandbox, "__init__") == ["self", "app", "now", "data"]
+    for name in {name for name in dir(Sandbox) if not name.startswith("_")} - {"connect", "close"}:
+        assert arguments(Node, name) == arguments(Sandbox, name), name
 
 
 def in_sandbox(probe: Probe, n: int, id: str) -> Any:
@@ -126,7 +223,9 @@ def most_in_sandbox(limit: Limit, id: str) -> int:
 
 
 @pytest.mark.first_python
-def test_limits_hold_as_on_a_node(tmp_path: Path) -> None:
+@naming_the_seed()
+def test_limits_hold_as_on_a_node(verdicts: Verdicts, tmp_path: Path) -> None:
+    """A debugger may hold a test, so a sandbox has no limits of time. Nor has it those of a cluster and its files."""
     def judge(name: str, probe: Probe, n: int) -> Any:
         id = f"id {verdicts.counts.total():04}"
         node.forget()
@@ -134,22 +233,18 @@ def test_limits_hold_as_on_a_node(tmp_path: Path) -> None:
         verdicts.compare(f"{name}: {n}", right, in_sandbox(probe, n, id))
         return right
 
-    verdicts = Verdicts()
     with Node.start(tmp_path, judge_limits) as node:
         for name, limit in LIMITS.items():
-            if limit.is_slow and not IS_WHOLE:
-                verdicts.skip(name, "JUDGE_INPUTS is not set")
-                continue
-            most = most_in_sandbox(limit, "id 0000")
-            at, past = (judge(name, limit.probe, n) for n in (most, most + 1))
+            sides = [limit.most - limit.slack, limit.most + 1]
+            if DRAWN_INPUTS:
+                most = most_in_sandbox(limit, "id 0000")
+                sides = [most, most + 1]
+            at, past = (judge(name, limit.probe, n) for n in sides)
             if isinstance(at, Exception) or not isinstance(past, Exception):  # Then the judge has seen only one side.
-                verdicts.faults.append(f"{name}: the node's limit is not {most}\n  at:   {brief(at)}\n  past: {brief(past)}")
+                verdicts.faults.append(f"{name}: the node's limit is not in {sides}\n  at:   {brief(at)}\n  past: {brief(past)}")
+
         for name, (probe, sizes) in OTHER_SIZES.items():
             for n in sizes:
-                if IS_WHOLE or name in LIMITS and n < 5 * MIB:
+                if DRAWN_INPUTS or n < 2 * MIB:
                     judge(name, probe, n)
-    if not IS_WHOLE:
-        verdicts.skip("most sizes that are no limit", "JUDGE_INPUTS is not set")
-    verdicts.skip("limits of time", "a debugger may hold a test")
-    verdicts.skip("limits of load, disk, versions, migrations and imports", "they depend on a cluster and its files")
-    verdicts.close(least_equal=65 if IS_WHOLE else 20)
+    verdicts.check(least_equal=len(LIMITS))

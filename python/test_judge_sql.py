@@ -1,7 +1,9 @@
 """The judge of money and times: each statement gives what PostgreSQL gives, or is refused.
 
-A seed draws the rows, SQLAlchemy expressions in each place of a statement, and plain SQL on
-decimals. The program has the edition. Needs `outrigger` on the path. The long form:
+The inputs are SQLAlchemy expressions in each place of a statement, and plain SQL on decimals. The
+covering inputs have each operator and each place, and may be refused only if the dialect does not
+list them. A seed draws rows and nested expressions. The program has the edition.
+Needs `outrigger` on the path. The long form:
 
     JUDGE_INPUTS=20000 JUDGE_SEED=7 pytest -s python/test_judge_sql.py
 
@@ -11,27 +13,30 @@ too large for its column. An input that PostgreSQL refuses has no right answer, 
 """
 
 import contextlib
-import os
 import random
 from collections import Counter, defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from decimal import Decimal
-from typing import Any
+from types import SimpleNamespace
+from typing import Any, NamedTuple
 
+import drawn_sql
 import pytest
 import sqlalchemy as sa
-from drawn_sql import METADATA, ROWS, Drawing, rows
+from drawn_sql import METADATA, OPERATORS, ROWS, ROWS_WITH_EACH_VALUE, Drawing, Input
 from judge_postgres import Postgres
+from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 from outrigger.sqlalchemy import engine, session
 from sqlalchemy.dialects import postgresql, sqlite
 
-from outrigger import App, Refused, Sandbox, SqlError, Transaction
+from outrigger import App, Refused, Sandbox, SqlError, Transaction, _kinds, _times
 
-INPUTS = int(os.environ.get("JUDGE_INPUTS", "400"))
-SEED = int(os.environ.get("JUDGE_SEED", "1"))
+pytestmark = pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SADeprecationWarning")
 INPUTS_OF_ROWS = 200
 LEAST_EQUAL = 0.8
-LEAST_INPUTS = 10  # Of an operator whose share of equal answers counts.
+LEAST_INPUTS = 20  # Of an operator whose share of equal answers counts.
+MOST_SHOWN = 40
+REFUSALS = (TypeError, SqlError, Refused, sa.exc.OperationalError, sa.exc.CompileError)
 
 app = App("judged", {}, edition=2027)
 works: list[Callable[[Transaction], None]] = []
@@ -69,83 +74,146 @@ def last_rows(connection: Any, statements: list[Any]) -> list[list[Any]]:
         raise ValueError(error) from error
 
 
-def judge(drawing: Drawing, box: Sandbox, theirs: sa.Connection) -> tuple[str, str]:
-    """Returns the verdict, and what shows it."""
-    if drawing.chance.random() < 0.2:
-        own, text = drawing.plain()
-        statements = [sa.text(text)]
+class Verdict(NamedTuple):
+    name: str
+    detail: str = ""
 
+
+class Databases(NamedTuple):
+    box: Sandbox
+    ours: sa.Connection
+    theirs: sa.Connection
+
+    def fill(self, rows: list[dict[str, Any]]) -> None:
+        for connection in self.ours, self.theirs:
+            METADATA.create_all(connection)
+            connection.execute(ROWS.delete())
+            connection.execute(ROWS.insert(), rows)
+            connection.commit()
+
+    def judge(self, given: Input) -> Verdict:
+        statements = given.statements(postgresql)
+        verdict = self._compare(given, statements)
+        if verdict.name == "equal":
+            return verdict
+        shown = statements[0].compile(self.theirs)
+        text = given.plain or f"{' '.join(str(shown).split())} with {[*shown.params.values()]}"
+        return Verdict(verdict.name, f"{text}: {verdict.detail}")
+
+    def _compare(self, given: Input, statements: list[Any]) -> Verdict:
         def read(tx: Transaction) -> Any:
+            if given.plain is None:
+                return last_rows(session(tx), given.statements(sqlite))
             return [
                 [comparable(Decimal(it) if type(it) is str else it) for it in row]
-                for row in tx.sql(own)
+                for row in tx.sql(given.plain)
             ]
-    else:
-        build = drawing.statements()
-        statements = build(postgresql)
 
-        def read(tx: Transaction) -> Any:
-            return last_rows(session(tx), build(sqlite))
+        try:
+            right = last_rows(self.theirs, statements)
+        except (sa.exc.DBAPIError, sa.exc.InvalidRequestError) as error:
+            return Verdict("no answer", str(error)[:300])
+        finally:
+            self.theirs.rollback()
 
-    try:
-        right = last_rows(theirs, statements)
-    except (sa.exc.DBAPIError, sa.exc.InvalidRequestError):
-        return "no answer", ""
-    finally:
-        theirs.rollback()
-    try:
-        came = in_command(box, read)
-    except (TypeError, SqlError, Refused, sa.exc.OperationalError, sa.exc.CompileError) as error:
-        verdict, detail = "refused", str(error)[:300]
-    except (ValueError, ArithmeticError) as error:  # A value has come that its type cannot read.
-        verdict, detail = "different", repr(error)
-    else:
+        try:
+            came = in_command(self.box, read)
+        except REFUSALS as error:
+            return Verdict("refused", str(error)[:300])
+        except (ValueError, ArithmeticError) as error:  # Its type cannot read a value.
+            return Verdict("different", repr(error))
+
         if came == right:
-            return "equal", ""
+            return Verdict("equal")
         pairs = [it for it in zip(came, right) if it[0] != it[1]] or [(came, right)]
-        verdict, detail = "different", "we have {}, and PostgreSQL has {}".format(*pairs[0])
-    shown = statements[0].compile(theirs)
-    return verdict, f"{' '.join(str(shown).split())} with {[*shown.params.values()]}: {detail}"
+        return Verdict("different", "we have {}, and PostgreSQL has {}".format(*pairs[0]))
+
+
+def covering_verdicts(databases: Databases) -> Iterator[tuple[Input, Verdict]]:
+    rows = drawn_sql.covering_rows()
+    databases.fill(rows)
+    for given in drawn_sql.covering_operators():
+        yield given, databases.judge(given)
+
+    databases.fill(rows[:ROWS_WITH_EACH_VALUE])
+    for given in drawn_sql.covering_places():
+        yield given, databases.judge(given)
+
+
+def drawn_verdicts(databases: Databases) -> Iterator[tuple[Input, Verdict]]:
+    chance = random.Random(SEED)
+    for number in range(DRAWN_INPUTS):
+        if number % INPUTS_OF_ROWS == 0:
+            databases.fill(drawn_sql.drawn_rows(chance))
+        while True:
+            given = Drawing(chance).input()
+            verdict = databases.judge(given)
+            yield given, verdict
+            if verdict.name != "no answer":
+                break
+
+
+def often_refused(judged: list[tuple[Input, Verdict]]) -> list[str]:
+    """Returns the listed operators and places that too few inputs have passed, with an example."""
+    verdicts: dict[tuple[str, str], list[Verdict]] = defaultdict(list)
+    for given, verdict in judged:
+        for name in given.names if given.is_listed and verdict.name != "no answer" else ():
+            verdicts[name].append(verdict)
+
+    found = []
+    for name, own in verdicts.items():
+        refusals = [verdict.detail for verdict in own if verdict.name == "refused"]
+        if len(own) >= LEAST_INPUTS and len(refusals) > (1 - LEAST_EQUAL) * len(own):
+            found.append(f"{name}: {len(refusals)} of {len(own)}, as {min(refusals, key=len)}")
+    return found
 
 
 @pytest.mark.first_python
 @pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SAWarning")
-@pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SADeprecationWarning")
+@naming_the_seed()
 def test_statements_give_what_postgresql_gives(postgres: Postgres) -> None:
-    chance, totals = random.Random(SEED), Counter[str]()
-    counts: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
-    shown: dict[str, list[str]] = defaultdict(list)
     server = sa.create_engine(postgres.url(postgres.new_database()), poolclass=sa.NullPool)
     with Sandbox(app) as box, server.connect() as theirs, engine(box).connect() as ours:
-        for number in range(INPUTS):
-            if number % INPUTS_OF_ROWS == 0:
-                drawn = rows(chance)
-                for connection in ours, theirs:
-                    METADATA.create_all(connection)
-                    connection.execute(ROWS.delete())
-                    connection.execute(ROWS.insert(), drawn)
-                    connection.commit()
-            verdict = "no answer"
-            while verdict == "no answer":
-                verdict, detail = judge(drawing := Drawing(chance), box, theirs)
-                totals[verdict] += 1
-            for name in drawing.names:
-                counts[name][verdict] += 1
-            if verdict == "different" or all(group != "other" for group, _ in drawing.names):
-                shown[verdict].append(detail)
-    print(f"\n{'':32} equal refused different")
-    for name, it in sorted(counts.items()):
-        print(f"{' '.join(name):32} {it['equal']:5} {it['refused']:7} {it['different']:9}")
-    print(f"JUDGE_SEED={SEED} JUDGE_INPUTS={INPUTS}: {dict(totals)}")
-    for verdict in "refused", "different":
-        for detail in sorted(shown[verdict], key=len)[:10]:
-            print(f"{verdict}: {detail}")
-    assert totals["different"] == 0
-    assert totals["no answer"] < INPUTS / 4
-    rare = [
-        name
-        for name, it in counts.items()
-        if name[0] != "other" and it.total() >= LEAST_INPUTS
-        if it["equal"] < LEAST_EQUAL * it.total()
+        databases = Databases(box, ours, theirs)
+        covered = [*covering_verdicts(databases)]
+        drawn = [*drawn_verdicts(databases)]
+
+    wrong = [verdict for _, verdict in covered + drawn if verdict.name == "different"]
+    wrong += [
+        verdict
+        for given, verdict in covered
+        if given.is_listed and verdict.name in ("refused", "no answer")
     ]
-    assert rare == []
+    shortest = sorted((f"{verdict.name}: {verdict.detail}" for verdict in wrong), key=len)
+    print(*shortest[:MOST_SHOWN], sep="\n")
+    counts = Counter(verdict.name for _, verdict in covered + drawn)
+    unanswered = counts.pop("no answer", 0)
+    print_counts("sql", counts)
+
+    assert not wrong, f"{len(wrong)} statements are wrong, such as {shortest[0]}"
+    assert unanswered < (len(covered) + DRAWN_INPUTS) / 4
+    assert often_refused(drawn) == []
+
+
+def test_inputs_have_all_that_the_dialect_lists() -> None:
+    kind_of = _kinds.Kinds(SimpleNamespace(edition=2027)).of_type
+    types = drawn_sql.TYPES | drawn_sql.OPERAND_TYPES
+    kinds = {name: kind_of(type_) for name, type_ in types.items()}
+    assert {*kinds.values()} == {*_kinds.Kind} - {_kinds.Kind.UNKNOWN}
+
+    arithmetic = {
+        (kinds[it.operands[0]], it.name, kinds[it.operands[-1]])
+        for it in OPERATORS
+        if it.group != "other"
+    }
+    assert _kinds.OF_TIMES.keys() <= arithmetic
+
+    places = {name.lower() for given in drawn_sql.covering_places() for _, name in given.names}
+    functions = places | {it.name for it in OPERATORS}
+    only_in_sqlite = {"ifnull", "iif"}
+    assert {*_kinds.CHOICES, *_kinds.EXACT_WITH_EDITION} - functions == only_in_sqlite
+
+    assert _times._LENGTHS.keys() <= {*drawn_sql.UNITS}
+    assert _times._ISO_FIELDS.keys() <= {*drawn_sql.FIELDS}
+    assert {moment.month for moment in drawn_sql.TIMES} == {*range(1, 13)}
+    assert {moment.weekday() for moment in drawn_sql.TIMES} == {*range(7)}

@@ -3,12 +3,15 @@
 The right answer comes from a sandbox in which the changed program takes over without any check, and
 serves old clients. A change is harmful if an answer, an effect or a row then differs.
 No harmful change may pass in silence, and no change may be refused once it has its former name.
-`JUDGE_INPUTS` is the most changes of each program. Without it, the seed also chooses one program.
+
+The covering changes are one harmful change of each kind, and one for each objection of the dry run.
+A seed draws further changes of each program, one for 100 of `JUDGE_INPUTS`. The long form:
+
+    JUDGE_INPUTS=5000 JUDGE_SEED=7 pytest -s python/test_judge_upgrades.py
 """
 
 import contextlib
 import json
-import os
 import random
 import re
 import shutil
@@ -19,17 +22,53 @@ from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
 from types import ModuleType
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
-from drawn_changes import Change, changes
+from drawn_changes import Change, all_with_former_names, changes, replaced
 from judge_node import until
+from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 from test_clients import ROOT, dev
 
 from outrigger import AppClient, Effect, Refused, Sandbox
 
 pytestmark = pytest.mark.first_python
-INPUTS, SEED = int(os.environ.get("JUDGE_INPUTS", "4")), int(os.environ.get("JUDGE_SEED", "1"))
+DRAWN_OF_PROGRAM = DRAWN_INPUTS // 100
+# What the dry run says for each reason that docs/operate/upgrade.md lists under "When the dry run
+# objects", except for a lack of room or of time. The covering changes must bring out each.
+OBJECTIONS = [
+    "the new version fails at",
+    "It refuses each call of",
+    "Its clients get the refusal",
+    "Its answers lack the field",
+    "It cannot run",
+    "It fails at",
+    "waiting workflows do not fit",
+    "the new version does not start",
+    "the new version fails on the present data",
+    "It refuses calls of",
+    "the stored field",
+    "the stored argument",
+    "the stored attribute",
+]
+# Harmful changes of the program for billing that change no name: a title, an owner, and two texts.
+REPLACEMENTS = [
+    ("no start", "sign_up", "app = App(", "app = Ap("),
+    (
+        "failing migration",
+        "sign_up",
+        "TABLES}",
+        'TABLES, "2": "UPDATE accounts SET credit = NULL"}',
+    ),
+    ("other step", "dunning", "flow.sleep(timedelta(hours=hours))", "flow.call(close, who)"),
+    ("refusal of each call", "top_up", 'tx.effect(collect, who, cents, "CHF")', "raise Closed()"),
+    (
+        "type of a parameter",
+        "change_card",
+        "number: str) -> None:\n    if",
+        "number: int):\n    if",
+    ),
+]
 # Each effect prints. So this is the world outside, which declines 666, and can stop answering.
 WORLD = """
 import os, time
@@ -228,48 +267,94 @@ def verdict(change: Change, tried: subprocess.CompletedProcess[str]) -> str:
     return "named" if untried >= change.functions.keys() else "passed"
 
 
-def judged(name: str, folder: Path) -> Iterator[tuple[Change, bool, str, str]]:
-    """Yields each change, whether it is harmful, its verdict, and what the dry run has said."""
-    file, day, _ = PROGRAMS[name]
-    world, old = WORLD.format(silence=str(folder / "silence")), file.read_text()
-    drawn = [*changes(old)]
-    random.Random(SEED).shuffle(drawn)
-    shutil.copytree(ROOT / "examples/shop/migrations", folder / "migrations")
-    (program := folder / "program.py").write_text(world + old)
-    right = consequences(name, world, old, old)
-    assert not isinstance(right, str), right
-    with dev(folder, program) as (address, _):
-        ordinary_load(node := Node(folder, address), day)
-        for it in drawn[:INPUTS]:
-            program.write_text(world + it.source)
-            tried = node.outrigger("upgrade", "--dry-run")
-            is_harmful = consequences(name, world, old, it.source) != right
-            yield it, is_harmful, verdict(it, tried), tried.stdout + tried.stderr
-        (folder / "silence").unlink()
+class Judged(NamedTuple):
+    change: Change
+    is_harmful: bool
+    verdict: str
+    said: str  # By the dry run.
+
+    def __str__(self) -> str:
+        return f"{self.summary}: {self.change.title}\n{self.said}"
+
+    @property
+    def summary(self) -> str:
+        sort = "kept" if self.change.has_former_name else "harmless"
+        return f"{'harmful' if self.is_harmful else sort} {self.verdict}"
+
+    @property
+    def is_wrong(self) -> bool:
+        if self.change.has_former_name:
+            return self.is_harmful or self.verdict == "refused"
+        return self.is_harmful and self.verdict == "passed"
 
 
+class Program:
+    """One of the `PROGRAMS`, on a node that has had the ordinary load."""
+
+    def __init__(self, name: str, folder: Path, stack: contextlib.ExitStack) -> None:
+        file, day, _ = PROGRAMS[name]
+        self.source = file.read_text()
+        self._name = name
+        self._world = WORLD.format(silence=str(folder / "silence"))
+        self._right = consequences(name, self._world, self.source, self.source)
+        assert not isinstance(self._right, str), self._right
+
+        shutil.copytree(ROOT / "examples/shop/migrations", folder / "migrations")
+        self._file = folder / "program.py"
+        self._file.write_text(self._world + self.source)
+        address, _ = stack.enter_context(dev(folder, self._file))
+        self._node = Node(folder, address)
+        stack.callback((folder / "silence").unlink, missing_ok=True)
+        ordinary_load(self._node, day)
+
+    def is_harmed_by(self, change: Change) -> bool:
+        return consequences(self._name, self._world, self.source, change.source) != self._right
+
+    def judge(self, change: Change, is_harmful: bool) -> Judged:
+        self._file.write_text(self._world + change.source)
+        tried = self._node.outrigger("upgrade", "--dry-run")
+        return Judged(change, is_harmful, verdict(change, tried), tried.stdout + tried.stderr)
+
+
+def covering(billing: Program) -> Iterator[Judged]:
+    kept = all_with_former_names(billing.source)
+    yield billing.judge(kept, billing.is_harmed_by(kept))
+
+    # The dry run runs no query, so it can only name the query, whatever has changed.
+    judged_kinds = {"typo in query", "parameter of query"}
+    for change in changes(billing.source):
+        is_new = not change.has_former_name and change.kind not in judged_kinds
+        if is_new and billing.is_harmed_by(change):
+            judged_kinds.add(change.kind)
+            yield billing.judge(change, is_harmful=True)
+
+    for row in REPLACEMENTS:
+        yield billing.judge(replaced(billing.source, *row), is_harmful=True)
+
+
+def drawn(program: Program) -> Iterator[Judged]:
+    every = [*changes(program.source)]
+    for change in random.Random(SEED).sample(every, min(len(every), DRAWN_OF_PROGRAM)):
+        yield program.judge(change, program.is_harmed_by(change))
+
+
+@naming_the_seed()
 def test_no_harmful_change_passes_in_silence(tmp_path: Path) -> None:
-    counts, wrong, inner = Counter[str](), [], Counter[bool]()
-    for name in PROGRAMS if "JUDGE_INPUTS" in os.environ else [[*PROGRAMS][SEED % 2]]:
-        for it, is_harmful, found, said in judged(name, tmp_path / name):
-            kind = "harmful" if is_harmful else "kept" if it.has_former_name else "harmless"
-            counts[f"{kind} {found}"] += 1
-            print(f"{kind} {found}: {name}, {it.title}")
-            if found == "named" and is_harmful or found == "refused" and not is_harmful:
-                print(said)  # It is allowed, but shows what the dry run could do better.
-            if is_harmful and not {*it.functions.values()} <= {"query", "effect"}:
-                inner[found == "refused"] += 1
-            is_wrong = (
-                is_harmful or found == "refused"
-                if it.has_former_name
-                else is_harmful and found == "passed"
-            )
-            if is_wrong:
-                wrong.append(f"{kind} {found}: {name}, {it.title}\n{said}")
-    print(
-        f"{sorted(counts.items())}; outside of queries and effects, {inner[True]} of {inner.total()} are refused"
-    )
-    assert not wrong, "\n".join(wrong)
-    if counts.total() >= 200:
-        assert sum(n for it, n in counts.items() if it.startswith("harmful")) >= 100
-        assert inner[True] >= 0.9 * inner.total()
+    with contextlib.ExitStack() as stack:
+        billing = Program("billing", tmp_path / "billing", stack)
+        covered = [*covering(billing)]
+        judged = [*covered, *drawn(billing)]
+    if DRAWN_OF_PROGRAM:
+        with contextlib.ExitStack() as stack:
+            judged += drawn(Program("shop", tmp_path / "shop", stack))
+    print_counts("upgrades", Counter(it.summary for it in judged))
+
+    wrong = [it for it in judged if it.is_wrong]
+    # The line "Not tried" names each effect, so it would excuse any change of an effect.
+    wrong += [
+        it
+        for it in covered
+        if it.is_harmful and it.verdict == "named" and it.change.kind != "name of query"
+    ]
+    assert not wrong, "\n".join(map(str, wrong))
+    assert [text for text in OBJECTIONS if not any(text in it.said for it in covered)] == []

@@ -1,36 +1,46 @@
 """The judge of values between a program's own functions: the right answer is the value that was sent.
 
-It needs `outrigger` on the path. The long form:
+The covering inputs have each value, container and option of a record, and must arrive unless they are marked. A seed
+draws more types, which may be refused. It needs `outrigger` on the path. The long form:
 
     JUDGE_INPUTS=20000 JUDGE_SEED=7 pytest -s python/test_judge_values.py
 """
 
 import contextlib
 import dataclasses
-import inspect
 import itertools
-import os
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator
 from datetime import datetime, time, timedelta
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 import pydantic
 import pytest
-from drawn_values import Draw, Drawn
+from drawn_values import Draw, Input, covering
+from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 
 from outrigger import App, Refused, Sandbox
 
-INPUTS, SEED = int(os.environ.get("JUDGE_INPUTS", "250")), os.environ.get("JUDGE_SEED", "1")
-HAS_EDITIONS = "edition" in inspect.signature(App).parameters  # So it can also judge an earlier release.
 DAY = timedelta(days=1)
 IN_A_WORKFLOW = ["call argument", "call result", "effect argument", "effect result", "child argument", "child result",
                  "again", "refusal of a call", "refusal of a child", "default of a step"]
 WAYS = ["timer", "effect", "default of an effect", "outcome", "workflow", "message", "column", *IN_A_WORKFLOW]
 _numbers = itertools.count()
 AFTER_IT_WAS_SENT = re.compile(r"not fit|journal|has no attribute")
+LEAST_WAYS = 3  # Of one input.
+LEAST_INPUTS = 1000  # Among fewer drawn inputs, the share of equal values is a matter of luck.
+
+
+class Trip(NamedTuple):
+    way: str
+    value: Any
+
+
+class Verdict(NamedTuple):
+    name: str
+    came: Any  # The values that have arrived, or the error.
 
 
 def facts(value: Any) -> Any:
@@ -52,17 +62,18 @@ def facts(value: Any) -> Any:
 
 
 class Trial:
-    """A program that sends one value along each way."""
+    """A program that can send the values of one type along each way."""
 
-    def __init__(self, drawn: Drawn, values: list[Any], edition: int | None) -> None:
-        self.values, self.sent, self.came = values, values[0], list[Any]()
-        self.kind, self.right, self.default = drawn.kind, facts(self.sent), self.sent
+    def __init__(self, given: Input, edition: int | None) -> None:
+        self.kind, self.values = given.kind, given.values
+        self.sent = self.default = given.values[0]
+        self.came = list[Any]()
         self.app = App("judge", {"1": "CREATE TABLE t (v TEXT)"}, **{"edition": edition} if edition else {"times": "sqlite"})
         self.message = self.kind if self.kind is type(self.sent) and hasattr(self.kind, "__pydantic_fields__") else (
             dataclasses.make_dataclass("Message", [("value", self.kind)]))
-        self.declare(self.app, self.kind, self.sent, self.came.append)
+        self.declare(self.app, self.kind, self.came.append)
 
-    def declare(self, app: App, kind: Any, sent: Any, note: Callable[[Any], None]) -> None:
+    def declare(self, app: App, kind: Any, note: Callable[[Any], None]) -> None:
         class Declined(Refused):
             value: kind
 
@@ -85,12 +96,12 @@ class Trial:
 
         @add(app.timer)
         def give(tx: Any) -> kind:
-            return sent
+            return self.sent
 
         @add(app.timer)
         def decline(tx: Any) -> None:
             error = Declined("no")
-            error.value = sent
+            error.value = self.sent
             raise error
 
         @add(app.effect)
@@ -116,7 +127,7 @@ class Trial:
 
         @add(app.workflow)
         async def gives(flow: Any) -> kind:
-            return sent
+            return self.sent
 
         @add(app.workflow)
         async def declines(flow: Any) -> None:
@@ -124,14 +135,14 @@ class Trial:
 
         @add(app.workflow)
         async def repeats(flow: Any, value: list[kind]) -> None:
-            note(value[0]) if value else await flow.again([sent])
+            note(value[0]) if value else await flow.again([self.sent])
 
         @add(app.workflow)
         async def steps(flow: Any, way: str) -> None:
             make, *args = {
-                "call argument": (flow.call, take, sent), "call result": (flow.call, give),
-                "effect argument": (flow.effect, post, sent), "effect result": (flow.effect, fetch),
-                "child argument": (flow.child, takes, sent), "child result": (flow.child, gives),
+                "call argument": (flow.call, take, self.sent), "call result": (flow.call, give),
+                "effect argument": (flow.effect, post, self.sent), "effect result": (flow.effect, fetch),
+                "child argument": (flow.child, takes, self.sent), "child result": (flow.child, gives),
                 "again": (flow.child, repeats, []), "message": (flow.receive, self.message),
                 "refusal of a call": (flow.call, decline), "refusal of a child": (flow.child, declines),
                 "default of a step": (flow.effect, invent)}[way]
@@ -168,7 +179,8 @@ class Trial:
         return self.sent if self.message is self.kind else self.message(self.sent)
 
     def receive(self, box: Sandbox, way: str) -> None:
-        self.default = self.values[1]  # A factory gives another value each time.
+        # A factory gives another value each time.
+        self.default = next((it for it in self.values if it is not self.sent), self.sent)
         for effect in box.effects:
             self.came += [effect["value"], box.effects[0]["value"]]  # Two attempts.
             box.finish(effect)
@@ -179,37 +191,49 @@ class Trial:
         box.advance(2 * DAY)
         assert not self.id or box.workflow(self.id).state == "done"
 
-    def judge(self, box: Sandbox, way: str) -> tuple[str, Any]:
+    def judge(self, box: Sandbox, way: str, value: Any) -> Verdict:
         self.came.clear()
+        self.sent = value
+        right = facts(value)
+
         try:
             self.send(box, way)
         except Exception as error:  # noqa: BLE001
             for effect in box.effects:
                 with contextlib.suppress(Exception):
                     box.finish(effect, error="refused")
-            return "different" if AFTER_IT_WAS_SENT.search(str(error)) else "refused", error
+            return Verdict("different" if AFTER_IT_WAS_SENT.search(str(error)) else "refused", error)
+
         try:
             self.receive(box, way)
         except Exception as error:  # noqa: BLE001
-            return "different", error
-        return "equal" if self.came and all(facts(it) == self.right for it in self.came) else "different", [*self.came]
+            return Verdict("different", error)
+        is_equal = self.came and all(facts(it) == right for it in self.came)
+        return Verdict("equal" if is_equal else "different", [*self.came])
 
 
-def draws() -> Iterator[tuple[str, Drawn, list[Any]]]:
+def draws() -> Iterator[Input]:
     for number in itertools.count():
         with contextlib.suppress(TypeError, ValueError):  # Its own library refuses it.
             drawn = Draw(f"{SEED}/{number}").any()
-            yield f"{SEED}/{number}", drawn, [drawn.make(), drawn.make()]
+            yield Input(f"{SEED}/{number}", drawn.kind, [drawn.make(), drawn.make()])
 
 
-def verdicts(drawn: Drawn, values: list[Any], edition: int | None) -> dict[str, tuple[str, Any]]:
-    trial = Trial(drawn, values, edition)
+def trips_of(given: Input, turns: Iterator[str]) -> list[Trip]:
+    """Each value takes the next way of the `turns`. A column has rules of its own, so it gets each value."""
+    count = max(len(WAYS) if given.takes_each_way else LEAST_WAYS, len(given.values))
+    trips = [Trip(next(turns), value) for value in itertools.islice(itertools.cycle(given.values), count)]
+    return trips + [Trip("column", value) for value in given.values]
+
+
+def verdicts(given: Input, trips: list[Trip], edition: int | None) -> list[Verdict]:
+    trial = Trial(given, edition)
     try:
         box = Sandbox(trial.app)
-    except TypeError:  # No program can have this type, such as a union of two dataclasses.
-        return {}
+    except TypeError as error:  # No program can have this type, such as a union of two dataclasses.
+        return [Verdict("refused", error) for _ in trips]
     with box:
-        return {way: trial.judge(box, way) for way in WAYS}
+        return [trial.judge(box, trip.way, trip.value) for trip in trips]
 
 
 def excludes(kind: Any) -> bool:
@@ -218,35 +242,52 @@ def excludes(kind: Any) -> bool:
     return any(it.exclude for model in Survey(kind).models for it in getattr(model, "__pydantic_fields__", {}).values())
 
 
+def faults_of(given: Input, turns: Iterator[str], counts: Counter[str]) -> Iterator[str]:
+    trips = trips_of(given, turns)
+    for trip, strict, lenient in zip(trips, verdicts(given, trips, 2027), verdicts(given, trips, None)):
+        # Without the edition, no value is refused that a release has taken. And a released program may rely on
+        # `exclude=True` to keep a password out of its tables.
+        is_excused = strict.name == "refused" or trip.way == "column" and excludes(given.kind)
+        if lenient.name == "different" and is_excused:
+            lenient = Verdict("changed without the edition", lenient.came)
+
+        may_be_refused = given.may_be_refused or trip.way == "column" and not given.fits_a_column
+        for edition, verdict in (2027, strict), (None, lenient):
+            counts[verdict.name] += 1
+            if verdict.name == "different" or verdict.name == "refused" and not may_be_refused:
+                yield (f"{verdict.name}: {given.name}, {trip.way}, edition {edition}: {given.kind}: "
+                       f"sent {trip.value!r}, got {verdict.came!r}")
+
+
 @pytest.mark.filterwarnings("ignore")
+@naming_the_seed()
 def test_value_arrives_equal_or_is_refused_where_it_is_sent() -> None:
-    counts, wrong = {2027: Counter[str](), None: Counter[str]()}, []
-    for name, drawn, values in itertools.takewhile(lambda _: counts[None].total() < INPUTS, draws()):
-        strict = verdicts(drawn, values, 2027) if HAS_EDITIONS else {}
-        for edition, found in [(2027, strict), (None, verdicts(drawn, values, None))]:
-            for way, (verdict, came) in found.items():
-                if not edition and verdict == "different" and strict.get(way, [""])[0] == "refused":
-                    verdict = "refused only with the edition"
-                # A released program may rely on `exclude=True` to keep a password out of its tables.
-                if not edition and verdict == "different" and way == "column" and strict and excludes(drawn.kind):
-                    verdict = "excluded from a column without the edition"
-                counts[edition][verdict] += 1
-                if verdict == "different":
-                    wrong.append(f"{name}, {way}, edition {edition}: {drawn.kind}: sent {values[0]!r}, got {came!r}")
-    print(*wrong, *(f"edition {edition}: {dict(it)}" for edition, it in counts.items()), sep="\n")
-    assert not wrong, f"{len(wrong)} values differ. The first: {wrong[0]}"
-    assert all(it["equal"] >= 0.6 * it.total() for it in counts.values()), counts
+    counts = Counter[str]()
+    turns = itertools.cycle(way for way in WAYS if way != "column")
+    wrong = [fault for given in covering() for fault in faults_of(given, turns, counts)]
+
+    drawn_counts = Counter[str]()
+    for given in itertools.takewhile(lambda _: drawn_counts.total() < 2 * DRAWN_INPUTS, draws()):
+        wrong += faults_of(given, turns, drawn_counts)
+
+    print(*wrong, sep="\n")
+    print_counts("values", counts + drawn_counts)
+    assert not wrong, f"{len(wrong)} values have not arrived. The first: {wrong[0]}"
+    if DRAWN_INPUTS >= LEAST_INPUTS:
+        assert drawn_counts["equal"] >= 0.6 * drawn_counts.total(), drawn_counts
 
 
 @pytest.mark.filterwarnings("ignore")
+@naming_the_seed()
 def test_level_13_takes_what_level_12_took_and_keeps_the_bytes_of_what_arrived_equal() -> None:
     from outrigger._values import Values
 
     from outrigger import _carrier
 
-    for name, drawn, (value, _) in itertools.islice(draws(), INPUTS // 2):
+    inputs = [*covering(), *itertools.islice(draws(), DRAWN_INPUTS // 2)]
+    for at, name, kind, value in [(at, it.name, it.kind, value) for at, it in enumerate(inputs) for value in it.values]:
         try:
-            function = _carrier.carrier_of(name, drawn.kind, "step", "value")
+            function = _carrier.carrier_of((__name__, at), kind, "step", "value")
             old = _carrier.write_args(function, (value,), {}, Values())
         except (TypeError, ValueError, Refused, msgspec.ValidationError):
             continue

@@ -1,5 +1,6 @@
 // The judge for values between a program's functions. The right answer is the value that was sent, as
-// its validator converts that value once. JUDGE_INPUTS gives the long form, and JUDGE_SEED other inputs.
+// its validator converts that value once. The short form has the covering inputs. The long form adds
+// JUDGE_INPUTS inputs that JUDGE_SEED draws.
 //
 // -0 counts as 0, and a property that is `undefined` as a missing property. A JSON column has the
 // values of SQL, so there, 5n counts as 5, and only the items of arrays and the keys that are texts count.
@@ -7,15 +8,16 @@
 // package cannot tell that value from a constant.
 
 const assert = require('node:assert/strict');
-const { test } = require('node:test');
+const { after, test } = require('node:test');
 const { inspect } = require('node:util');
 const { App, InvalidValue, Refused, Sandbox, fromJson } = require('outrigger');
-const { Draws, MADE, world } = require('./draws.js');
+const { Draws, MADE, covering, world } = require('./draws.js');
 
-const INPUTS = Number(process.env.JUDGE_INPUTS ?? 480);
-const SEED = process.env.JUDGE_SEED ?? '1';
+const DRAWN_INPUTS = Number(process.env.JUDGE_INPUTS || 0);
+const SEED = process.env.JUDGE_SEED || '1';
 const INPUTS_OF_AN_APP = 60;
 const MIN_EQUAL_SHARE = 0.5;
+const MOST_SHOWN = 5;
 /** These errors come from the receiver, so they are too late. */
 const LATE = /stored value of step|but the code now/;
 
@@ -151,7 +153,7 @@ function attempt(box, effect, see) {
 }
 
 /** Adds the functions for one input, and returns a function that gives the verdict. */
-function prepare(app, number, way, { validator, sent, expect }) {
+function prepare(app, number, way, { validator, sent, expect, mustArrive }) {
   const seen = [];
   let [count, hasEnded, isRefused] = [0, true, false];
   const add = (kind, ...rest) => app[kind](`f${number}_${count++}`, ...rest);
@@ -181,9 +183,9 @@ function prepare(app, number, way, { validator, sent, expect }) {
       box.call(command);
       hand?.(box);
     } catch (error) {
-      return LATE.test(error.message) ? { error } : 'refused';
+      return LATE.test(error.message) || mustArrive ? { error } : 'refused';
     }
-    if (isRefused) return 'refused';
+    if (isRefused) return mustArrive ? { isRefused } : 'refused';
     world.day += 1;
     try {
       later?.(box);
@@ -196,41 +198,73 @@ function prepare(app, number, way, { validator, sent, expect }) {
   };
 }
 
+const takesValidator = (way) => !/refusal|column/.test(way);
+
+/** Most inputs take turns at the ways. */
+function* coveringTrips() {
+  let turn = 0;
+  for (const input of covering()) {
+    const ways = Object.keys(WAYS).filter((way) => !input.validator || takesValidator(way));
+    for (const way of input.takesEachWay ? ways : [ways[turn++ % ways.length]])
+      yield { way, input };
+  }
+}
+
+function* drawnTrips(edition) {
+  const draws = new Draws(`${SEED}/${edition}`);
+  for (let done = 0; done < DRAWN_INPUTS; done++) {
+    const way = draws.pick(Object.keys(WAYS));
+    yield { way, input: draws.input(takesValidator(way)) };
+  }
+}
+
+const totals = { equal: 0, refused: 0, warned: 0, different: 0 };
+
+// The record of the long stages collects this line.
+after(() => {
+  const counted = Object.entries(totals).filter(([, count]) => count);
+  const listed = counted.map(([verdict, count]) => `${count} ${verdict}`).join(', ');
+  console.log(`counted: typescript ${listed}`);
+});
+
 /** Without the edition, the package only warns of what it must not refuse. */
 function judge(t, options) {
-  const draws = new Draws(`${SEED}/${options.edition}`);
+  const trips = [...coveringTrips(), ...drawnTrips(options.edition)];
   const warnings = t.mock.method(process, 'emitWarning', () => {}).mock;
   const counts = { equal: 0, refused: 0, warned: 0, different: 0 };
   const examples = [];
-  for (let done = 0; done < INPUTS; done += INPUTS_OF_AN_APP) {
+  for (let done = 0; done < trips.length; done += INPUTS_OF_AN_APP) {
     const migrations = { 1: 'CREATE TABLE t (v)' };
     const app = new App('judge', { migrations, refusals: { Declined }, ...options });
-    const inputs = Array.from({ length: Math.min(INPUTS_OF_AN_APP, INPUTS - done) }, (_, at) => {
-      const way = draws.pick(Object.keys(WAYS));
-      const input = draws.input(!/refusal|column/.test(way));
-      return { way, input, run: prepare(app, at, way, input) };
-    });
+    const prepared = trips
+      .slice(done, done + INPUTS_OF_AN_APP)
+      .map(({ way, input }, at) => ({ way, input, run: prepare(app, at, way, input) }));
+
     const box = new Sandbox(app);
-    for (const { way, input, run } of inputs) {
+    for (const { way, input, run } of prepared) {
       warnings.resetCalls();
       const verdict = run(box);
+      const isExcused = !options.edition && warnings.callCount();
       if (typeof verdict === 'string') counts[verdict] += 1;
-      else if (warnings.callCount()) counts.warned += 1;
-      else if (counts.different++ < 5)
+      else if (isExcused) counts.warned += 1;
+      else if (counts.different++ < MOST_SHOWN)
         examples.push(inspect({ way, type: input.text, sent: input.sent, ...verdict }, false, 9));
     }
     box.close();
   }
-  t.diagnostic(`seed ${SEED}: ${inspect(counts)}`);
+
+  for (const [verdict, count] of Object.entries(counts)) totals[verdict] += count;
   assert.equal(counts.different, 0, examples.join('\n'));
-  assert.ok(counts.equal >= INPUTS * MIN_EQUAL_SHARE, 'too few values have arrived');
-  return counts;
+  assert.ok(counts.equal >= trips.length * MIN_EQUAL_SHARE, 'too few values have arrived');
 }
 
-test('with the edition, a value arrives equal, or is refused where it is sent', (t) => {
-  assert.equal(judge(t, { edition: 2027 }).warned, 0);
+/** Each failure of the long form says how to repeat it. */
+const repetition = DRAWN_INPUTS ? ` (JUDGE_SEED=${SEED} JUDGE_INPUTS=${DRAWN_INPUTS})` : '';
+
+test(`with the edition, a value arrives equal, or is refused where it is sent${repetition}`, (t) => {
+  judge(t, { edition: 2027 });
 });
 
-test('without the edition, no value changes without a warning', (t) => {
+test(`without the edition, no value changes without a warning${repetition}`, (t) => {
   judge(t, { times: 'sqlite' });
 });
