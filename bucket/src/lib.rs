@@ -5,6 +5,7 @@
 //! | `address` | `s3://bucket/prefix` |
 //! | `access` | the credentials, the region and the endpoint, from the variables and files of AWS |
 //! | `keys`, `sealing` | the file with the keys; the format of an encrypted file |
+//! | `resolver` | finds the addresses of a host |
 //! | `store` | lists, writes, reads and deletes |
 //! | `error` | what has failed, without any secret |
 
@@ -12,11 +13,12 @@ mod access;
 mod address;
 mod error;
 mod keys;
+mod resolver;
 mod sealing;
 mod store;
 
 pub use self::address::Address;
 pub use self::error::{Error, KEY_VARIABLE};
 pub use self::keys::Keys;
-pub use self::sealing::unseal;
+pub use self::sealing::{is_sealed, unseal};
 pub use self::store::{Bucket, Download, Secrets};

@@ -12,7 +12,9 @@
 //! The key of a file is HKDF-SHA256 of the archive's key, with that salt, and with the whole head as its info. The nonce of a
 //! chunk is its number in 11 bytes, big-endian, and then 1 for the last chunk, or else 0.
 
+use std::fs::File;
 use std::io::{self, Cursor, Read};
+use std::path::Path;
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Salt};
@@ -99,6 +101,14 @@ pub(crate) fn seal<'a>(
     let head = [&MAGIC[..], &[FORMAT], &key.id(), &random()?, &length, name.as_bytes()].concat();
     let chunks = Chunks::new(plain, key, &head, true);
     Ok(Box::new(Cursor::new(head).chain(chunks)))
+}
+
+/// Returns whether this is an encrypted file. It reads from no pipe, whose next reader would miss those bytes.
+pub fn is_sealed(file: &Path) -> bool {
+    let mut head = [0; MAGIC.len()];
+    file.is_file()
+        && File::open(file).and_then(|mut file| file.read_exact(&mut head)).is_ok()
+        && head == *MAGIC
 }
 
 /// Returns the content of the file with this name. Each byte is checked before it is read. `keys` is called only if needed, and a

@@ -17,6 +17,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 
 use crate::access::Access;
+use crate::resolver::Resolver;
 use crate::sealing::{seal, unseal};
 use crate::{address::Address, error::Error, keys::Keys};
 
@@ -110,6 +111,7 @@ impl Clients {
             // A redirect would take the session token to any host.
             let http = reqwest::Client::builder()
                 .redirect(Policy::none())
+                .dns_resolver(Resolver)
                 .connect_timeout(SILENCE)
                 .read_timeout(silence);
             let http = if is_http {

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use peak_alloc::PeakAlloc;
 use proof::decoders::{TARGETS, Target};
-use proof::support::coverage::seed_count;
+use proof::support::coverage::{first_seed, seed_count};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -32,7 +32,7 @@ fn decoders_accept_seeds_and_survive_mutations() {
         for (number, seed) in seeds.iter().enumerate() {
             assert!(feed(target, seed), "{} does not accept seed {number}", target.name);
         }
-        let mut rng = Xoshiro256PlusPlus::seed_from_u64(0);
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(first_seed());
         let refused = (0..mutations).filter(|_| !feed(target, &mutation(&seeds, &mut rng))).count();
         assert!(refused > 0, "{} accepts every mutation", target.name);
     }

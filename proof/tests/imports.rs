@@ -34,7 +34,7 @@ const LAYERS: [(&str, &str); 9] = [
          test_support internal lib main",
     ),
     ("checked-pages", "page wal pages savepoints vfs lib"),
-    ("bucket", "error address access keys sealing store lib"),
+    ("bucket", "error address access keys resolver sealing store lib"),
     ("replica", "notice machine replica=thread lib"),
     (
         "outrigger",

@@ -3,7 +3,6 @@
 # a copy of the sources.
 #
 #   mutants.sh [NAME…]           test with these bugs [all; also updates docs/internals/mutants.md]
-#   mutants.sh --ci [SELECTION]  run the named tests of all bugs, and simulators for five [random]
 #   mutants.sh --check           check that proof/mutants.toml matches the sources
 #
 # Environment: SEEDS_MINUTES, time limit for the random simulations of one bug [10]
@@ -12,8 +11,7 @@ cd "$(dirname "$(realpath "$0")")/../.."
 
 mutants=(cargo run --quiet --locked --bin mutants --)
 case ${1:-} in
-  --ci) exec "${mutants[@]}" ci "${@:2}" ;;
   --check) exec "${mutants[@]}" check ;;
-  -*) sed -n '5,7s/^#   //p' "$0" >&2 && exit 2 ;;
+  -*) sed -n '5,6s/^#   //p' "$0" >&2 && exit 2 ;;
   *) exec "${mutants[@]}" run --seeds-seconds "$((60 * ${SEEDS_MINUTES:-10}))" "$@" ;;
 esac

@@ -17,7 +17,8 @@ use world::World;
 
 #[test]
 fn slow_simultaneous_joins_converge_with_bounded_traffic() {
-    for seed in 0..3 {
+    let first: u64 = std::env::var("FIRST_SEED").map_or(0, |text| text.parse().unwrap());
+    for seed in first..first + 3 {
         let mut world = World::new(seed, 100);
         world.loss = 0.02;
         world.start_all();

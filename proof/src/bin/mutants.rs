@@ -15,20 +15,12 @@ use clap::Parser;
 use proof::mutants::{
     Catalogue, Layout, Mutant, Pace, Programs, Report, Trial, prepare, write_table,
 };
-use rand::SeedableRng;
-use rand::rngs::Xoshiro256PlusPlus;
-use rand::seq::SliceRandom;
 
 /// Checks that the tests find known bugs.
 #[derive(Debug, Parser)]
 enum Command {
     /// Check that the list of bugs matches the sources
     Check,
-    /// Test all bugs with their named tests, and a few of them with random seeds
-    Ci {
-        /// Seed that selects the few bugs [default: random]
-        selection: Option<u64>,
-    },
     /// Test bugs with their named tests and with random seeds
     Run {
         /// Names of the bugs. Without names, tests all bugs and updates docs/internals/mutants.md
@@ -41,8 +33,6 @@ enum Command {
 
 /// Default time limit of a simulator for one bug.
 const SEEDS_LIMIT: Duration = Duration::from_mins(10);
-/// Number of bugs that the simulators search for in [`Command::Ci`].
-const SELECTED_BUGS: usize = 5;
 
 fn main() -> Result<ExitCode> {
     let layout = Layout::here()?;
@@ -53,9 +43,6 @@ fn main() -> Result<ExitCode> {
             catalogue.check_tests(&layout.root)?;
             println!("{} bugs match the sources", catalogue.mutants.len());
             return Ok(ExitCode::SUCCESS);
-        }
-        Command::Ci { selection } => {
-            ci(&layout, &catalogue, selection.unwrap_or_else(rand::random))?
         }
         Command::Run { names, seeds_seconds } => {
             run(&layout, &catalogue, &names, Duration::from_secs(seeds_seconds))?
@@ -69,17 +56,12 @@ fn main() -> Result<ExitCode> {
 }
 
 /// Updates the copy and builds the programs for these mutants.
-fn build(
-    layout: &Layout,
-    catalogue: &Catalogue,
-    mutants: &[&Mutant],
-    pace: Pace,
-) -> Result<Programs> {
+fn build(layout: &Layout, catalogue: &Catalogue, mutants: &[&Mutant]) -> Result<Programs> {
     catalogue.check_tests(&layout.root)?;
     prepare(layout, catalogue)?;
     let tests = mutants.iter().map(|mutant| &mutant.test).collect();
     let simulators = mutants.iter().flat_map(|mutant| mutant.simulators.iter().copied()).collect();
-    Programs::build(layout, &tests, &simulators, pace)
+    Programs::build(layout, &tests, &simulators, Pace::Search)
 }
 
 /// Runs the named tests and random seeds. Returns the names of the mutants that were not found.
@@ -90,7 +72,7 @@ fn run(
     seeds_limit: Duration,
 ) -> Result<Vec<String>> {
     let mutants = catalogue.select(names)?;
-    let programs = build(layout, catalogue, &mutants, Pace::Search)?;
+    let programs = build(layout, catalogue, &mutants)?;
     let trial = Trial { layout, programs: &programs, seeds_limit };
     expect_sound(&trial, &mutants)?;
     let reports = search(&trial, &mutants)?;
@@ -132,24 +114,6 @@ fn expect_sound(trial: &Trial<'_>, mutants: &[&Mutant]) -> Result<()> {
         .collect();
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
-}
-
-/// Runs all named tests, and random seeds for a few mutants. Returns the names of the mutants that
-/// were not found.
-fn ci(layout: &Layout, catalogue: &Catalogue, selection: u64) -> Result<Vec<String>> {
-    println!("to repeat this selection of bugs: scripts/checks/mutants.sh --ci {selection}");
-    let mut mutants = catalogue.select(&[])?;
-    let programs = build(layout, catalogue, &mutants, Pace::Build)?;
-    let trial = Trial { layout, programs: &programs, seeds_limit: SEEDS_LIMIT };
-    expect_sound(&trial, &mutants)?;
-    mutants.shuffle(&mut Xoshiro256PlusPlus::seed_from_u64(selection));
-    let others = mutants.split_off(SELECTED_BUGS.min(mutants.len()));
-    let reports = search(&trial, &mutants)?;
-    let named = in_parallel(others, |mutant| trial.named(mutant))?;
-    let found = named.values().filter(|found| **found).count();
-    println!("{found} of the {} other bugs are found by their tests", named.len());
-    let missed = named.into_iter().filter(|(_, found)| !found).map(|(name, _)| name);
-    Ok(not_caught(reports).chain(missed).collect())
 }
 
 /// Tests the mutants, as many at a time as there are cores. Returns the results by name.

@@ -243,7 +243,9 @@ impl Trial<'_> {
 fn limited(program: &Path, limit: Duration) -> Command {
     let mut command = Command::new("timeout");
     command.args(["--foreground", "--kill-after=5", &limit.as_secs().to_string()]).arg(program);
-    command.env_remove("SEED").env_remove("SEEDS").env_remove("TRACE");
+    for variable in ["FIRST_SEED", "SEED", "SEEDS", "TRACE"] {
+        command.env_remove(variable);
+    }
     command
 }
 

@@ -3,7 +3,7 @@
 use proof::history::{Answer, Call, History, Limit, Operation, Outcome, Verdict, check};
 use proptest::prelude::*;
 
-use crate::apply;
+use super::apply;
 
 /// Whether some order explains these operations. Tries all of them.
 fn has_order(operations: &[Operation], done: u32, value: Option<&str>) -> bool {

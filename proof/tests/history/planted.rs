@@ -6,7 +6,7 @@ use proof::history::{
     Answer, Call, History, Limit, Operation, Verdict, Violation, check, check_appends,
 };
 
-use crate::begin;
+use super::begin;
 
 fn put(text: &str) -> Call {
     Call::Put(text.to_owned())

@@ -99,7 +99,7 @@ fn any_call(chance: &mut Chance, key: &str, client: u64, number: u64) -> Call {
 
 /// Returns `None` if the call is refused.
 fn apply(values: &mut BTreeMap<Key, String>, key: &Key, call: &Call) -> Option<Answer> {
-    let (after, answer) = crate::apply(call, values.get(key).map(String::as_str))?;
+    let (after, answer) = super::apply(call, values.get(key).map(String::as_str))?;
     match after {
         Some(value) => drop(values.insert(key.clone(), value)),
         None => drop(values.remove(key)),

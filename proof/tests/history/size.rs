@@ -3,7 +3,7 @@
 
 use proof::history::{Answer, History, Limit, Operation, Outcome, Verdict, check, check_appends};
 
-use crate::register::{Workload, run};
+use super::register::{Workload, run};
 
 const SMALL: Workload =
     Workload { clients: 8, keys: 3, operations: 400, unknown_percent: 10, refused_percent: 5 };

@@ -8,7 +8,7 @@ use protocol::machine::failure::{blames_command, is_at_entries};
 use protocol::machine::versions::Version;
 use protocol::machine::{KV_TYPE, PROGRAM_TYPE, RestoreError, agenda, queries};
 
-use crate::recorded::sentence;
+use super::recorded::sentence;
 
 #[test]
 fn recorded_refusals_are_said_and_recognised() {

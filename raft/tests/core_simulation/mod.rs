@@ -23,7 +23,7 @@ mod world;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use self::world::World;
-use crate::support::coverage::{Coverage, seed_count};
+use crate::support::coverage::{Coverage, first_seed, seed_count};
 
 const DEFAULT_SEEDS: u64 = 1000;
 /// Fewer seeds would not reach the rare events.
@@ -59,7 +59,7 @@ fn every_invariant_holds_in_every_run() {
     }
     let count = seed_count(DEFAULT_SEEDS).max(MIN_SEEDS);
     let mut total = Coverage::default();
-    for seed in 0..count {
+    for seed in first_seed()..first_seed() + count {
         let run = catch_unwind(AssertUnwindSafe(|| World::new(seed).run()));
         let coverage = run.unwrap_or_else(|_| {
             panic!("to repeat: SEED={seed} cargo test -p raft --test integration every_invariant")

@@ -13,7 +13,7 @@ use super::node::{is_identity, open_identity, run};
 use super::number_of_cases;
 use super::snapshot_model::{frame_of, frame_starts, read, try_open};
 use super::workload::{State, workload};
-use crate::support::coverage::Coverage;
+use crate::support::coverage::{Coverage, first_seed};
 use crate::support::simulated_disk::SimulatedDisk;
 use crate::support::unsynced::SECTOR_BYTES;
 
@@ -106,7 +106,8 @@ fn check_identity(disk: &Arc<SimulatedDisk>, state: &State, flip: &Flip, coverag
 fn slow_flipped_bit_never_changes_a_value() {
     type Check = fn(&Arc<SimulatedDisk>, &State, &Flip, &mut Coverage);
     let (required, mut coverage) = (number_of_cases("DAMAGE_FLIPS", 40_000), Coverage::default());
-    let (mut flips, mut seed) = (0, 10_000);
+    let mut flips = 0;
+    let mut seed = first_seed() + 10_000;
     while flips < required {
         seed += 1;
         let mut acts = workload(seed);

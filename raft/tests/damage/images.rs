@@ -16,7 +16,7 @@ use super::node::{is_identity, open_identity, run};
 use super::number_of_cases;
 use super::snapshot_model::{read, try_open};
 use super::workload::{Act, MIN_OPERATIONS, State, workload};
-use crate::support::coverage::Coverage;
+use crate::support::coverage::{Coverage, first_seed};
 use crate::support::simulated_disk::SimulatedDisk;
 use crate::support::unsynced::{Fate, SECTOR_BYTES};
 
@@ -171,7 +171,9 @@ fn count_acts(acts: &[(Act, State)], coverage: &mut Coverage) {
 #[test]
 fn slow_power_cut_loses_no_acknowledged_write() {
     let (required, nothing) = (number_of_cases("DAMAGE_IMAGES", 80_000), State::default());
-    let (mut coverage, mut images, mut seed) = (Coverage::default(), 0, 0);
+    let mut coverage = Coverage::default();
+    let mut images = 0;
+    let mut seed = first_seed();
     while images < required {
         seed += 1;
         let mut acts = workload(seed);

@@ -10,6 +10,12 @@ pub fn seed_count(default: u64) -> u64 {
     count.unwrap_or_else(|| panic!("SEEDS must be a number above 0, not {text:?}"))
 }
 
+/// Returns where the seeds of a search begin: the variable `FIRST_SEED`, or else 0.
+pub fn first_seed() -> u64 {
+    let Ok(text) = std::env::var("FIRST_SEED") else { return 0 };
+    text.parse().unwrap_or_else(|_| panic!("FIRST_SEED must be a number, not {text:?}"))
+}
+
 /// Number of events, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage(BTreeMap<&'static str, u64>);

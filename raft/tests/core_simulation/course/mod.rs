@@ -16,7 +16,7 @@ use rand::{Rng, RngExt};
 use crate::core_simulation::DEFAULT_SEEDS;
 use crate::core_simulation::network::NetworkFaults;
 use crate::core_simulation::world::World;
-use crate::support::coverage::seed_count;
+use crate::support::coverage::{first_seed, seed_count};
 use crate::support::quick_config;
 
 /// Ticks in a second.
@@ -26,7 +26,8 @@ const SNAPSHOT_INTERVAL: u64 = 10;
 
 /// Runs one seed for fifty of the random simulation: twenty by default.
 fn over_seeds(run: impl Fn(u64)) {
-    for seed in 0..seed_count(DEFAULT_SEEDS).div_ceil(50).max(2) {
+    let count = seed_count(DEFAULT_SEEDS).div_ceil(50).max(2);
+    for seed in first_seed()..first_seed() + count {
         let outcome = catch_unwind(AssertUnwindSafe(|| run(seed)));
         assert!(outcome.is_ok(), "failed with seed {seed}");
     }

@@ -220,7 +220,8 @@ impl Victim {
 fn slow_thousand_kinds_of_damage_give_no_wrong_value() {
     let (victim, mut found) = (Victim::new(), BTreeMap::<String, [u32; 2]>::new());
     assert!(!victim.is_found(reopen(victim.node.killed())));
-    for seed in 0..1000 {
+    let first = std::env::var("FIRST_SEED").map_or(0, |text| text.parse().unwrap());
+    for seed in first..first + 1000 {
         eprint!("{seed} ");
         let (case, is_found) = victim.suffer(seed);
         found.entry(case).or_default()[usize::from(is_found)] += 1;

@@ -1,8 +1,6 @@
 //! Tests of the linearizability checker: known violations, correct histories, and a comparison with
 //! brute force.
 
-#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
-
 mod brute_force;
 mod planted;
 mod register;

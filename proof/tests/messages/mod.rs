@@ -1,7 +1,5 @@
 //! This release reads and writes the messages of the last one, which `recorded.txt` holds.
 
-#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
-
 mod recorded;
 mod samples;
 mod sentences;
