@@ -1,19 +1,26 @@
-"""A real S3 server on loopback, and a proxy before it that counts requests and makes faults."""
+"""A real S3 server on loopback, and a proxy before it that counts requests and makes faults.
+
+The variable S3_SERVER names the server's program: `weed` of SeaweedFS, or `minio`.
+"""
 
 import contextlib
 import http.client
+import io
 import json
+import os
 import socket
 import subprocess
 import threading
-import urllib.parse
-import urllib.request
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+import minio
+import urllib3
 from judge_node import until
 
+PROGRAM = os.environ.get("S3_SERVER", "weed")
 KEY_ID, SECRET = "archiver", "a-secret-that-no-message-may-show"
 Fault = Callable[
     [str, str], str | None
@@ -21,8 +28,18 @@ Fault = Callable[
 
 
 class Server:
-    def __init__(self, filer: int, s3: int) -> None:
-        self._filer, self.requests = f"http://127.0.0.1:{filer}/buckets/", list[tuple[str, str]]()
+    """`read`, `write` and `files` pass the proxy by. Their paths begin with the bucket."""
+
+    def __init__(self, s3: int, owner: str) -> None:
+        self._client = minio.Minio(
+            f"127.0.0.1:{s3}",
+            access_key=owner,
+            secret_key=SECRET,
+            secure=False,
+            region="us-east-1",
+            http_client=urllib3.PoolManager(timeout=60, retries=False),
+        )
+        self.requests: list[tuple[str, str]] = []
         self.fault: Fault = lambda *_: None
         server = self
 
@@ -65,25 +82,29 @@ class Server:
         )  # A client that reads only a head closes its connection.
         self.endpoint = f"http://127.0.0.1:{self.proxy.server_port}"
 
-    def ask(self, method: str, path: str, body: bytes | None = None) -> bytes:
-        """Reads or changes a file behind the back of S3. The path begins with its bucket."""
-        request = urllib.request.Request(
-            self._filer + urllib.parse.quote(path, "/?="),
-            body,
-            {"Accept": "application/json"},
-            method=method,
-        )
-        with urllib.request.urlopen(request, timeout=60) as answer:
-            return bytes(answer.read())
+    def read(self, path: str) -> bytes:
+        bucket, name = path.split("/", 1)
+        with contextlib.closing(self._client.get_object(bucket, name)) as answer:
+            return answer.read()
+
+    def write(self, path: str, content: bytes) -> None:
+        bucket, name = path.split("/", 1)
+        self._client.put_object(bucket, name, io.BytesIO(content), len(content))
 
     def files(self, folder: str) -> list[str]:
-        entries = json.loads(self.ask("GET", f"{folder}/?limit=100000"))["Entries"] or []
-        paths = [(it["FullPath"].removeprefix("/buckets/"), it["Mode"] >> 31) for it in entries]
-        return [
-            file
-            for path, is_folder in paths
-            for file in (self.files(path) if is_folder else [path])
-        ]
+        bucket, prefix = folder.split("/", 1)
+        found = self._client.list_objects(bucket, f"{prefix}/", recursive=True)
+        return [f"{bucket}/{file.object_name}" for file in found]
+
+    def takes_files(self, bucket: str) -> bool:
+        """Creates the bucket. A server that is starting answers before it can store anything."""
+        try:
+            if not self._client.bucket_exists(bucket):
+                self._client.make_bucket(bucket)
+            self.write(f"{bucket}/first", bytes(100_000))
+        except (urllib3.exceptions.HTTPError, minio.error.MinioException):
+            return False
+        return True
 
 
 def _free_ports(count: int) -> list[int]:
@@ -94,14 +115,26 @@ def _free_ports(count: int) -> list[int]:
         ]
 
 
-@contextlib.contextmanager
-def running(folder: Path, bucket: str) -> Iterator[Server]:
-    identity = {
-        "name": KEY_ID,
-        "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}],
-        "actions": ["Read", "Write", "List"],
-    }
-    (folder / "s3.json").write_text(json.dumps({"identities": [identity]}))
+@dataclass
+class _Launch:
+    """How a server starts."""
+
+    command: list[str]
+    port: int
+    # The id of a key that may create buckets.
+    owner: str
+    variables: dict[str, str] = field(default_factory=dict)
+
+
+def _seaweedfs(folder: Path) -> _Launch:
+    # An owner's first file would create a bucket whose name has a typo.
+    actions = {KEY_ID: ["Read", "Write", "List"], "owner": ["Admin"]}
+    identities = [
+        {"name": name, "credentials": [{"accessKey": name, "secretKey": SECRET}], "actions": rights}
+        for name, rights in actions.items()
+    ]
+    (folder / "s3.json").write_text(json.dumps({"identities": identities}))
+
     names = [
         f"{part}.port{end}" for part in ("filer", "s3", "master", "volume") for end in ("", ".grpc")
     ]
@@ -120,21 +153,37 @@ def running(folder: Path, bucket: str) -> Iterator[Server]:
         "-master.volumeSizeLimitMB=1000",
         "-volume.max=30",
     ]
+    return _Launch(["weed", "server", *flags], ports["s3.port"], owner="owner")
+
+
+def _minio(folder: Path) -> _Launch:
+    (port,) = _free_ports(1)
+    variables = {
+        "HOME": str(folder),
+        "MINIO_ROOT_USER": KEY_ID,
+        "MINIO_ROOT_PASSWORD": SECRET,
+        "MINIO_BROWSER": "off",
+        "MINIO_UPDATE": "off",
+    }
+    command = ["minio", "server", "--quiet", f"--address=127.0.0.1:{port}", "data"]
+    return _Launch(command, port, owner=KEY_ID, variables=variables)
+
+
+@contextlib.contextmanager
+def running(folder: Path, bucket: str) -> Iterator[Server]:
+    launch = {"weed": _seaweedfs, "minio": _minio}[PROGRAM](folder)
     with (
         (folder / "log").open("w") as log,
-        subprocess.Popen(["weed", "server", *flags], cwd=folder, stdout=log, stderr=log) as weed,
+        subprocess.Popen(
+            launch.command, cwd=folder, env=os.environ | launch.variables, stdout=log, stderr=log
+        ) as process,
     ):
-        server = Server(ports["filer.port"], ports["s3.port"])
+        server = Server(launch.port, launch.owner)
         threading.Thread(target=server.proxy.serve_forever, daemon=True).start()
 
         def is_ready() -> bool:
-            assert weed.poll() is None, (folder / "log").read_text()
-            with (
-                contextlib.suppress(OSError),
-                socket.create_connection(("127.0.0.1", ports["s3.port"])),
-            ):
-                return bool(server.ask("PUT", f"{bucket}/first", bytes(100_000)))
-            return False
+            assert process.poll() is None, (folder / "log").read_text()
+            return server.takes_files(bucket)
 
         try:
             until(is_ready)
@@ -142,4 +191,4 @@ def running(folder: Path, bucket: str) -> Iterator[Server]:
         finally:
             server.proxy.shutdown()
             server.proxy.server_close()
-            weed.kill()
+            process.kill()

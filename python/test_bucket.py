@@ -24,7 +24,9 @@ from outrigger import AppClient
 
 pytestmark = [
     pytest.mark.first_python,
-    pytest.mark.skipif(not shutil.which("weed"), reason="buckets: seaweedfs is not installed"),
+    pytest.mark.skipif(
+        not shutil.which(s3_server.PROGRAM), reason=f"buckets: {s3_server.PROGRAM} is not installed"
+    ),
 ]
 
 KILLS = int(os.environ.get("BUCKET_KILLS", "1"))
@@ -327,7 +329,7 @@ def test_lost_machine_comes_back_and_grows_to_three(site: Site, s3: Server) -> N
         assert site.rows("as-of", new, str(entry)) == final[: len(kept)] + [
             it for it in later if it[1] <= entry
         ]
-    everything = b"".join(s3.ask("GET", it) for it in s3.files(site.url.removeprefix("s3://")))
+    everything = b"".join(s3.read(it) for it in s3.files(site.url.removeprefix("s3://")))
     assert not any(
         it in everything
         for it in (VALUE.encode(), b"Transaction", b"SQLite", b"\x04\x22\x4d\x18\x70")
@@ -449,22 +451,22 @@ def test_each_mistake_and_each_bad_file_is_named(site: Site, s3: Server) -> None
     s3.fault = lambda *_: None
     files = s3.files(site.url.removeprefix("s3://"))
     backup, entries = (max(it for it in files if kind in it) for kind in (".backup", ".entries"))
-    good = s3.ask("GET", backup)
+    good = s3.read(backup)
     for bad, cause in [
         (good[:-9], "changed or cut"),
         (good[:-1] + bytes([good[-1] ^ 1]), "changed or cut"),
-        (s3.ask("GET", entries), "has the content of"),
+        (s3.read(entries), "has the content of"),
         (b"planted", "not encrypted"),
     ]:
-        s3.ask("PUT", backup, bad)
+        s3.write(backup, bad)
         assert cause in refusal()
-    s3.ask("PUT", backup, good)
+    s3.write(backup, good)
     for number in range(1001):  # They come first, so the archive is on the second page of the list.
-        s3.ask("PUT", f"{backup.rpartition('/')[0]}/!{number}", b"x")
+        s3.write(f"{backup.rpartition('/')[0]}/!{number}", b"x")
     site.run("unpack", site.url, "unpacked")
     (site.folder / "copied").mkdir()
     for file in files:
-        (site.folder / "copied" / file.rpartition("/")[2]).write_bytes(s3.ask("GET", file))
+        (site.folder / "copied" / file.rpartition("/")[2]).write_bytes(s3.read(file))
     assert site.rows("as-of", "copied", str(rows[-1][1])) == rows
     site.url, good_url = "s3:/backups/typo", site.url
     site.start(0)

@@ -12,7 +12,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
 use anyhow::{Result, anyhow, bail};
-use bucket::{Address, Bucket, Download, KEY_VARIABLE, Secrets, unseal};
+use bucket::{Address, Bucket, Download, KEY_VARIABLE, Secrets, is_sealed, unseal};
 use protocol::client::archive::Point;
 use protocol::client::overview::size_text;
 use protocol::large_file::Paced;
@@ -135,18 +135,24 @@ pub(crate) fn open_archive(place: &Path) -> Result<Archive> {
     Ok(Archive::on(Box::new(InDirectory(place.to_owned())), place, Catalogue::of(place)?)?)
 }
 
-/// Returns the file of a backup. One from a bucket is written to `copy`.
+/// Returns the file of a backup. One from a bucket, or one that is encrypted, is written to `copy`.
 pub(crate) fn backup_file(place: &Path, copy: &Path) -> Result<PathBuf> {
-    if !Address::is_meant(place) {
-        return Ok(place.to_owned());
-    }
-    let (folder, name) = open_folder_of(place)?;
-    let content = match folder.get(&name).and_then(Download::open) {
-        Err(bucket::Error::Missing) => {
-            bail!(usage(format!("{} has neither an archive nor a backup", place.display())))
+    let content = if Address::is_meant(place) {
+        let (folder, name) = open_folder_of(place)?;
+        match folder.get(&name).and_then(Download::open) {
+            Err(bucket::Error::Missing) => {
+                bail!(usage(format!("{} has neither an archive nor a backup", place.display())))
+            }
+            content => content.map_err(io::Error::from),
         }
-        content => content.map_err(io::Error::from),
+    } else if is_sealed(place) {
+        // It was copied out of a bucket.
+        let name = place.file_name().unwrap_or_default().to_string_lossy();
+        InDirectory(place.with_file_name("")).open(&name)
+    } else {
+        return Ok(place.to_owned());
     };
+
     let fetch = || {
         let file =
             File::options().write(true).create(true).truncate(true).mode(0o600).open(copy)?;

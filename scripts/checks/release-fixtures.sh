@@ -6,7 +6,7 @@
 # BIN_DIR has the program `outrigger` of COMMIT. Without it, the script builds that program.
 # The script writes a plain set and a rich set, but never replaces one that exists.
 # outrigger/tests/releases/README.md describes both, and says when to record them.
-# Needs jq, GNU tar, python3 and libfaketime.
+# Needs jq, GNU tar, libfaketime, weed, and the python3 of target/python.
 set -euo pipefail
 
 root=$(cd "$(dirname "$(realpath "$0")")/../.." && pwd)
@@ -77,7 +77,7 @@ record_rich_set() { # ARCHIVE
   local name=level-$level-$commit data
   mkdir "$name"
   "$root/scripts/checks/rich-set.py" "$program" "$level" "$PORT_BASE" "$name"
-  for data in "$name"/*/; do pack "$data" "${data%/}.tar.gz"; done
+  for data in "$name"/{store,tables}; do [[ ! -d $data ]] || pack "$data" "$data.tar.gz"; done
   tar -czf "$1" --sort=name --owner=0 --group=0 "$name"
 }
 

@@ -4,7 +4,7 @@
 usage: rich-set.py OUTRIGGER LEVEL PORT_BASE DIR
 
 OUTRIGGER is the program of the release, and LEVEL is the highest level that it knows. DIR gets
-the directories `store` and `tables` of two stopped nodes, and what the tests need to check them.
+the directories `store` and `tables` of two stopped nodes, an encrypted archive, and what the tests need to check them.
 outrigger/tests/releases/README.md describes the content.
 
 Each kind of data is written twice: before the only snapshot, and after it. The names of these two
@@ -13,10 +13,13 @@ parts, "snapshot" and "log", appear in the keys, so a test that fails says which
 
 import argparse
 import base64
+import importlib
 import json
 import os
 import shutil
 import subprocess
+import sys
+import tempfile
 import time
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -25,16 +28,18 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-PROGRAM = Path(__file__).resolve().parents[2] / "outrigger/tests/releases/orders.py"
+ROOT = Path(__file__).resolve().parents[2]
+PROGRAM = ROOT / "outrigger/tests/releases/orders.py"
 # The first level with each feature.
 TABLES, LARGER_VALUES, CALLERS, HISTORY_LIMIT, MONITORS, WORKFLOWS = 4, 5, 6, 7, 8, 12
+BRAKES = BUCKETS = 13
 # The offsets of the ports of a node.
 HTTP, ETCD = 3, 5
 ALL_KEYS = {"key": "AA==", "range_end": "AA=="}
 # The longest lease, of 285 years. It outlasts the tests, although old levels count stopped time.
 LEASE_TTL_S = 9_000_000_000
 # This timer must outlast the recording. A test whose clock is behind has to wait as long for it.
-REMIND_AFTER_S = 20
+REMIND_AFTER_S = 60
 PATIENCE_S = 60
 
 
@@ -47,11 +52,13 @@ class Node:
     port_base: int
     data: Path
 
-    def run(self, *words: str, env: dict[str, str] | None = None) -> str:
+    def run(self, *words: str, env: dict[str, str] | None = None, may_fail: bool = False) -> str:
         command = [str(self.outrigger), words[0], "--data", str(self.data), *words[1:]]
         environment = os.environ | (env or {})
-        output = subprocess.check_output(command, cwd=self.data.parent, env=environment, text=True)
-        return output.strip()
+        done = subprocess.run(
+            command, cwd=self.data.parent, env=environment, stdout=subprocess.PIPE, text=True, check=not may_fail
+        )
+        return done.stdout.strip()
 
     def open(self, port: int, line: str, body: Any = None, **headers: str) -> Any:
         method, path = line.split()
@@ -193,7 +200,24 @@ def record_store(node: Node) -> dict[str, Any]:
     return recorded
 
 
-def record_tables(node: Node) -> None:
+def write_brakes(node: Node, part: str) -> str:
+    """Leaves a pause with a timer that it holds, a rollback, and an effect with a key, whose id it returns."""
+    node.run("pause", f"late_{part}")
+    node.open(HTTP, "POST /v1/call/postpone", {"item": part}).read()
+
+    installed = node.data.parent / PROGRAM.name
+    installed.write_text(f"{PROGRAM.read_text()}# A bad version, in the {part}.\n")
+    node.run("upgrade", "--force")
+    node.run("rollback")
+    shutil.copy(PROGRAM, installed)
+
+    return str(json.load(node.open(HTTP, "POST /v1/call/charge", {"item": part, "cents": 900})))
+
+
+def record_tables(node: Node) -> dict[str, str]:
+    """Returns the id of each effect with a key, by that key."""
+    effects = {}
+
     def write(part: str) -> None:
         headers = {"Idempotency-Key": f"key-{part}"}
         if node.level >= CALLERS and part == "log":
@@ -205,6 +229,8 @@ def record_tables(node: Node) -> None:
             node.open(HTTP, "POST /v1/call/ship", {"item": part}).read()
             steps = f"SELECT count(*) || ' steps' AS n FROM outrigger_steps WHERE workflow = '{part}'"
             wait_until("the workflow waits", lambda: "2 steps" in node.run("sql", steps))
+        if node.level >= BRAKES:
+            effects[part] = write_brakes(node, part)
 
     shutil.copy(PROGRAM, node.data.parent)
     with node.running("--", "python3", PROGRAM.name):
@@ -212,6 +238,62 @@ def record_tables(node: Node) -> None:
         between = node.write_both_parts(write)
     require(time.monotonic() - began < REMIND_AFTER_S, "the node stops before a timer is due")
     require(node.snapshots() == between, "no snapshot has the second part")
+    return effects
+
+
+def archive_orders(node: Node, folder: str, variables: dict[str, str]) -> dict[str, int]:
+    """Puts one order into a backup, and one into the entries after it. Returns the entry of each."""
+
+    def order(part: str) -> int:
+        args = {"item": part, "remind_after_ms": LEASE_TTL_S * 1000}
+        return int(node.open(HTTP, "POST /v1/call/order", args).headers["Outrigger-Index"])
+
+    shutil.copy(PROGRAM, node.data.parent)
+    with node.running("--", "python3", PROGRAM.name):
+        entries = {"snapshot": order("snapshot")}
+        node.run("save", f"{folder}/single.backup", env=variables)
+
+        archive = f"{folder}/archive"
+        command = [str(node.outrigger), "save", "--archive", archive, "--data", str(node.data)]
+        with subprocess.Popen(command, env=os.environ | variables) as archiver:
+            try:
+                wait_until("the archive has a backup", lambda: "restores from" in node.run("status"))
+                entries["log"] = order("log")
+                logged = ["--archive", archive, str(entries["log"])]
+                wait_until(
+                    "the archive has the last order",
+                    lambda: '"log"' in node.run("log", *logged, env=variables, may_fail=True),
+                )
+            finally:
+                archiver.terminate()
+    return entries
+
+
+def record_bucket(node: Node, out: Path) -> dict[str, int]:
+    """Copies the encrypted files of a bucket to `out/bucket`. Returns the entry of each order."""
+    sys.path.insert(0, str(ROOT / "python"))
+    s3_server: Any = importlib.import_module("s3_server")
+    key = out / "archive.key"
+    subprocess.check_call([node.outrigger, "new-key", "--archive", key])
+
+    with tempfile.TemporaryDirectory() as work, s3_server.running(Path(work), "backups") as s3:
+        variables = {
+            "AWS_ACCESS_KEY_ID": s3_server.KEY_ID,
+            "AWS_SECRET_ACCESS_KEY": s3_server.SECRET,
+            "AWS_ENDPOINT_URL": s3.endpoint,
+            "OUTRIGGER_ARCHIVE_KEY_FILE": str(key),
+        }
+        entries = archive_orders(node, "s3://backups/bucket", variables)
+        for path in s3.files("backups/bucket"):
+            file = out / path.removeprefix("backups/")
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_bytes(s3.read(path))
+    shutil.rmtree(node.data)
+    return entries
+
+
+def write_json(file: Path, value: object) -> None:
+    file.write_text(json.dumps(value, indent=1) + "\n")
 
 
 def main() -> None:
@@ -223,10 +305,11 @@ def main() -> None:
     def node(name: str) -> Node:
         return Node(args.outrigger.resolve(), args.level, args.port_base, args.dir.resolve() / name)
 
-    recorded = record_store(node("store"))
-    (args.dir / "store.json").write_text(json.dumps(recorded, indent=1) + "\n")
+    write_json(args.dir / "store.json", record_store(node("store")))
     if args.level >= TABLES:
-        record_tables(node("tables"))
+        write_json(args.dir / "effects.json", record_tables(node("tables")))
+    if args.level >= BUCKETS:
+        write_json(args.dir / "bucket.json", record_bucket(node("archived"), args.dir.resolve()))
 
 
 if __name__ == "__main__":

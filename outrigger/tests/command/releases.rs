@@ -3,6 +3,7 @@
 //!
 //! This file opens the plain sets, which have the same few keys in clusters of one and three nodes.
 
+mod buckets;
 mod rich_sets;
 
 use std::fs;
@@ -25,7 +26,7 @@ const OLDEST: &str = "9e7614db";
 /// Release 0.1.0.
 const FIRST_STABLE: &str = "cc7d8ecf";
 /// The last release whose data is recorded.
-const NEWEST: &str = "3e42bcf2";
+const NEWEST: &str = "a4231c1b";
 const ALL_FIELDS: &[&str] = &["key", "value", "index"];
 
 /// Returns the names of the archives that have this extension, without it.

@@ -15,9 +15,11 @@ CREATE INDEX events_of_item ON events (item);
 """
 TABLES = {
     "migrations": [{"name": "orders", "sql": MIGRATION}],
-    "commands": {"order": {}, "cancel": {}, "ship": {}, "arrive": {}, "pack": {}},
+    "commands": {"order": {}, "cancel": {}, "ship": {}, "arrive": {}, "pack": {},
+                 "charge": {}, "postpone": {}, "late_snapshot": {}, "late_log": {}},
     "queries": {"events": {}, "note": {}, "delivery": {}},
     "workflows": {"deliver": {}},
+    "edition": 2027,
 }
 TWO_CENTURIES_MS = 200 * 365 * 86_400_000
 
@@ -51,6 +53,16 @@ def order(item: str, remind_after_ms: int) -> Any:
 def cancel(item: str) -> Any:
     """Returns whether the last timer of the order was still waiting."""
     return ask(cancel=sql("SELECT last_timer FROM orders WHERE item = ?", item)[0][0])["value"]
+
+
+def charge(item: str, cents: int) -> Any:
+    """Leaves an effect with a key, and returns its id."""
+    return ask(effect="pay", args={"item": item, "cents": cents}, key=item)["value"]
+
+
+def postpone(item: str) -> None:
+    """Leaves a timer that is due, for a function that an operator has paused."""
+    ask(timer=f"late_{item}", args={"item": item}, after_ms=0)
 
 
 def events() -> Any:
@@ -97,14 +109,17 @@ def add_event(item: str) -> None:
     sql("INSERT INTO events VALUES (?, ?)", item, " ".join([request["name"], *outcome.values()]))
 
 
-FUNCTIONS: dict[str, Any] = {it.__name__: it for it in (order, cancel, events, note, ship, pack, arrive, deliver, delivery)}
+FUNCTIONS: dict[str, Any] = {it.__name__: it for it in (order, cancel, charge, postpone, events, note, ship, pack, arrive, deliver, delivery)}
 
 while line := sys.stdin.buffer.readline():
     request = json.loads(line)
     if request["op"] == "hello":
         send(name="orders", can=["tables"], tables=TABLES)
     elif request["op"] != "perform":
-        send(value=FUNCTIONS.get(request["name"], add_event)(**request["args"]))
+        try:
+            send(value=FUNCTIONS.get(request["name"], add_event)(**request["args"]))
+        except ValueError as error:
+            send(refused=str(error))
     elif "MAIL_IS_DOWN" in os.environ:
         send(error="the effect has to wait for a later release")
     else:

@@ -24,16 +24,18 @@ use crate::harness::wait::wait_until;
 const FIRST_LEVEL: Level = 3;
 /// The first level with tables.
 const TABLES: Level = 4;
+/// The first level with editions, pauses, rollbacks and keys of effects.
+const BRAKES: Level = 13;
 /// A set has each kind of data twice: in its snapshot, and in the log after that snapshot.
-const PARTS: [&str; 2] = ["snapshot", "log"];
+pub(super) const PARTS: [&str; 2] = ["snapshot", "log"];
 const LEASE_TTL_S: u64 = 9_000_000_000;
 const CENTURY_S: u64 = 100 * 365 * 86_400;
 /// The code with which etcd refuses a compacted revision.
 const OUT_OF_RANGE: u64 = 11;
 
 /// The archive `level-LEVEL-COMMIT.tar.gz`.
-struct RichSet {
-    level: Level,
+pub(super) struct RichSet {
+    pub(super) level: Level,
     commit: String,
 }
 
@@ -47,7 +49,7 @@ enum Source {
 }
 
 impl RichSet {
-    fn all() -> impl Iterator<Item = Self> {
+    pub(super) fn all() -> impl Iterator<Item = Self> {
         archives(".tar.gz").into_iter().map(|name| {
             let (level, commit) = name.strip_prefix("level-").unwrap().split_once('-').unwrap();
             Self { level: level.parse().unwrap(), commit: commit.to_owned() }
@@ -63,7 +65,7 @@ impl RichSet {
     }
 
     /// Returns the directory with the files of the set, and the owner of that directory.
-    fn files(&self) -> (PathBuf, TempDir) {
+    pub(super) fn files(&self) -> (PathBuf, TempDir) {
         let name = format!("level-{}-{}", self.level, self.commit);
         let unpacked = tempfile::tempdir().unwrap();
         untar(&Path::new(RELEASES).join(format!("{name}.tar.gz")), unpacked.path());
@@ -199,7 +201,12 @@ fn check_tables(set: &RichSet, source: Source) {
     let program = files.join("orders.py");
     let flags = ["--", "python3", program.to_str().unwrap()];
     let cluster = open(&files.join("tables"), source, "machine/tables", &flags);
-    check_waiting_work(&cluster);
+    if set.level >= BRAKES {
+        check_pauses(&cluster);
+        check_rollback(&cluster);
+        check_keys_of_effects(&cluster, &files);
+    }
+    check_waiting_work(&cluster, set.level);
     for part in PARTS {
         let note = ask(&cluster, 1, &format!("GET /v1/query/note?item={part}"), &[], "").body;
         assert!(note == format!("\"{}\"", part.repeat(10_000)), "{note:.500}");
@@ -211,15 +218,53 @@ fn check_tables(set: &RichSet, source: Source) {
     check_nothing_was_damaged(&cluster);
 }
 
+/// Each pause still refuses calls, and holds its timer. The timer runs after `resume`.
+fn check_pauses(cluster: &Cluster) {
+    for part in PARTS {
+        let function = format!("late_{part}");
+        let args = json!({"item": part}).to_string();
+        let reply = ask(cluster, 1, &format!("POST /v1/call/{function}"), &[], &args);
+        assert!(reply.status == 503 && reply.body.contains("paused"), "{reply:?}");
+        assert!(!cluster.client(&["query", "events"]).contains(&function));
+
+        cluster.control(&["resume", &function]);
+    }
+}
+
+/// The cluster knows that its version has come by a rollback, and so does not go back further.
+fn check_rollback(cluster: &Cluster) {
+    let said = cluster.control(&["rollback"]);
+    assert!(said.contains("Nothing was changed"), "{said}");
+}
+
+/// A key still gives its old id, and refuses another amount.
+fn check_keys_of_effects(cluster: &Cluster, files: &Path) {
+    let ids: Value =
+        serde_json::from_slice(&fs::read(files.join("effects.json")).unwrap()).unwrap();
+    for part in PARTS {
+        let charge = |cents: u32| {
+            let args = json!({"item": part, "cents": cents}).to_string();
+            ask(cluster, 1, "POST /v1/call/charge", &[], &args)
+        };
+        let refusal = charge(90_000);
+        assert!(refusal.body.contains("other arguments"), "{refusal:?}");
+        assert_eq!(charge(900).body, ids[part].to_string());
+    }
+}
+
 /// Each order has left a timer that is due, a timer for two centuries later, and an effect that
 /// could not succeed during the recording. The event `repaired` is from the SQL of an operator.
-fn check_waiting_work(cluster: &Cluster) {
+fn check_waiting_work(cluster: &Cluster, level: Level) {
     let events =
         || -> Vec<String> { serde_json::from_str(&cluster.client(&["query", "events"])).unwrap() };
     let expected = ["log", "snapshot"].map(|part| {
         [&format!("mailed about {part}"), "remind", "repaired"].map(|it| format!("{part}: {it}"))
     });
-    let expected = expected.concat();
+    let mut expected = expected.concat();
+    if level >= BRAKES {
+        expected.extend(PARTS.map(|part| format!("{part}: late_{part}")));
+        expected.sort();
+    }
     wait_until("the timers and the effects have run", || events().len() >= expected.len());
     assert_eq!(events(), expected);
 
