@@ -4,10 +4,13 @@ import contextlib
 import importlib
 import os
 import shutil
+import ssl
+import subprocess
 import sys
 import threading
 import time
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 from .hosts import Host, Network
@@ -30,6 +33,7 @@ def about(db: Reader) -> list[str]:
     return ["code 0", rates.name(), os.environ.get("BANK_KEY", "")]
 
 if __name__ =="""
+BUCKET_HOST = "s3.buckets.test"
 SECRET = 'it\'s "a" $HOME `id` \\n %h\n# second line '
 
 
@@ -51,16 +55,37 @@ def library(version: str) -> str:
     return f"def name(): return 'rates {version}'\n"
 
 
+def certify(folder: Path, name: str) -> ssl.SSLContext:
+    """Returns the TLS of a server with this name. Its authority is `folder/authority.pem`."""
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2"
+    authority = "-subj /CN=authority -keyout authority.key -out authority.pem"
+    server = f"""-subj /CN={name} -CA authority.pem -CAkey authority.key -keyout server.key -out server.pem
+        -addext subjectAltName=DNS:{name} -addext basicConstraints=critical,CA:FALSE"""
+    for flags in (authority, server):
+        subprocess.run(f"{new} {flags}".split(), cwd=folder, capture_output=True, check=True)
+
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(folder / "server.pem", folder / "server.key")
+    return tls
+
+
 def bucket(run: Run, network: Network) -> str:
-    """Starts a bucket that the hosts reach at their gateway. Returns its lines for the file of secrets."""
+    """Starts a bucket that later hosts reach by its name, over HTTPS. Returns its lines for the file of secrets."""
     (folder := run.root / "bucket").mkdir()
     behind = run.stack.enter_context(s3_server.running(folder, "backups")).proxy
+
     front = Server((network.gateway, 0), behind.RequestHandlerClass)
     front.handle_error = behind.handle_error  # type: ignore[method-assign]
+    front.socket = certify(folder, BUCKET_HOST).wrap_socket(
+        front.socket, server_side=True, do_handshake_on_connect=False
+    )
     run.thread(front.serve_forever)
+    network.serve_by_name(BUCKET_HOST, 443, front.server_address[1])
+    network.authorities += (folder / "authority.pem").read_text()
+
     return (
         f"OUTRIGGER_BUCKET_KEY_ID={s3_server.KEY_ID}\nOUTRIGGER_BUCKET_SECRET={s3_server.SECRET}\n"
-        f"OUTRIGGER_BUCKET_ENDPOINT=http://{network.gateway}:{front.server_address[1]}\n"
+        f"OUTRIGGER_BUCKET_ENDPOINT=https://{BUCKET_HOST}\n"
     )
 
 

@@ -9,7 +9,8 @@ from pathlib import Path
 from .run import REPOSITORY, Run, fail, until
 
 IMAGE, USER = "outrigger-host", "admin"
-BOOT = "umount -R /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup; exec /sbin/init"
+BOOT = "chmod 700 /var/lib/private; umount -R /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup; exec /sbin/init"
+DEBIAN = {"12": "bookworm", "13": "trixie"}
 # A host of a killed run ends by itself.
 LIFE_S = 5400
 
@@ -27,8 +28,8 @@ def _engine_answers() -> bool:
     return subprocess.run(["docker", "version"], capture_output=True, check=False).returncode == 0
 
 
-def prepare_engine(run: Run) -> bool:
-    """Starts an engine if none runs, and builds the image. Returns whether this machine can do that."""
+def prepare_engine(run: Run, systems: list[str]) -> bool:
+    """Starts an engine if none runs, and builds the images. Returns whether this machine can do that."""
     if not all(map(shutil.which, ("docker", "ssh", "ssh-keygen"))):
         return False
     if not _engine_answers():
@@ -38,10 +39,13 @@ def prepare_engine(run: Run) -> bool:
             # The engine sets it to DROP.
             run.stack.callback(subprocess.call, ["iptables", "-P", "FORWARD", "ACCEPT"])
         run.start_server("dockerd", ["dockerd"], _engine_answers)
-    code = subprocess.call([REPOSITORY / "scripts/harness/host-image.sh"])
-    if code not in (0, 77):
-        fail("the image of the hosts cannot be built")
-    return code == 0
+    for system in systems:
+        code = subprocess.call([REPOSITORY / "scripts/harness/host-image.sh", DEBIAN[system]])
+        if code == 77:
+            return False
+        if code:
+            fail(f"the image of Debian {system} cannot be built")
+    return True
 
 
 class Host:
@@ -55,18 +59,27 @@ class Host:
         """Runs it as root, behind the back of ssh."""
         return docker("exec", "-i", self.container, "sh", "-e", given=script)
 
+    def put(self, file: Path, to: str) -> None:
+        docker("cp", "--follow-link", str(file), f"{self.container}:{to}")
+
     def accepts_ssh(self) -> bool:
         with socket.socket() as probe:
             return probe.connect_ex((self.address, 22)) == 0
 
     def destroy(self) -> None:
-        subprocess.run(["docker", "rm", "-f", self.container], capture_output=True, check=False)
+        subprocess.run(["docker", "rm", "-fv", self.container], capture_output=True, check=False)
 
 
 class Network:
-    """`ssh` in the directory `bin` knows the hosts by their names, and no other host."""
+    """`ssh` in the directory `bin` knows the hosts by their names, and no other host.
 
-    def __init__(self, run: Run) -> None:
+    New hosts get the versions of Debian in `systems`, in turn.
+    """
+
+    def __init__(self, run: Run, systems: list[str]) -> None:
+        self.images = [f"{IMAGE}:{DEBIAN[system]}" for system in systems]
+        # Certificates of authorities that new hosts trust, as they trust the public ones.
+        self.authorities = ""
         self.run, self.name, self.count = run, f"outrigger-{run.root.name}", 0
         docker("network", "create", "--internal", self.name)
         run.stack.callback(docker, "network", "rm", self.name)
@@ -95,6 +108,7 @@ class Network:
                 mkdir ~{USER}/.ssh; echo '{self.key.with_suffix(".pub").read_text()}' >~{USER}/.ssh/authorized_keys
                 rm -f /run/nologin; systemd-run --quiet --on-active={LIFE_S} systemctl poweroff
                 [ ! -d /opt/node ] || ln -s /opt/node/bin/node /opt/node/bin/npm /usr/local/bin
+                echo '{self.authorities}' >>/etc/ssl/certs/ca-certificates.crt
                 cat /etc/ssh/ssh_host_ed25519_key.pub""")
             with self.known.open("a") as known, self.settings.open("a") as settings:
                 print(host.name, public, file=known)
@@ -106,12 +120,24 @@ class Network:
                 print(*lines, sep="\n", file=settings)
         return hosts
 
+    def serve_by_name(self, name: str, port: int, at_gateway: int) -> None:
+        """Lets the hosts reach a port of the gateway as `name`, which only their name server knows."""
+        listen = ["systemd-socket-activate", f"--listen={port}"]
+        forward = ["/lib/systemd/systemd-socket-proxyd", f"{self.gateway}:{at_gateway}"]
+        flags = ["--detach", "--rm", "--network", self.name, "--network-alias", name]
+        command = ["timeout", str(LIFE_S), *listen, *forward]
+        container = docker("run", *flags, self.images[0], *command)
+        self.run.stack.callback(Host(name, container).destroy)
+
     def _start(self, node_js: Path | None) -> Host:
+        image = self.images[self.count % len(self.images)]
         self.count += 1
         name = f"host{self.count}"
         flags = f"""--detach --rm --network {self.name} --hostname {name} -e container=docker --cgroupns=private
             --cap-add SYS_ADMIN --cap-add NET_ADMIN --cap-add SYS_PTRACE --security-opt apparmor=unconfined --tmpfs /run --tmpfs /run/lock""".split()
+        # The data lies on a real file system. On Docker's overlay, systemd does not mount it as on a real host.
+        flags += ["--volume", "/var/lib/private"]
         flags += ["-v", f"{node_js}:/opt/node:ro"] if node_js else []
-        host = Host(name, docker("run", *flags, IMAGE, "sh", "-c", BOOT))
+        host = Host(name, docker("run", *flags, image, "sh", "-c", BOOT))
         self.run.stack.callback(host.destroy)
         return host

@@ -17,13 +17,14 @@ Done = subprocess.CompletedProcess[str]
 
 
 def wheels(run: Run) -> Path:
-    """Returns a directory with msgspec, which is native, for the Python of the hosts."""
+    """Returns a directory with msgspec, which is native, for the Python of each version of Debian."""
     directory = run.root / "wheels"
     if not directory.exists():
         lock = REPOSITORY / "outrigger/src/init/python/requirements.txt"
-        flags = ["--quiet", "--only-binary=:all:", "--python-version=3.11", "--no-deps"]
         pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "download"]
-        subprocess.check_call([*pip, *flags, "-r", lock, "--dest", directory])
+        for python in ("3.11", "3.13"):
+            flags = ["--quiet", "--only-binary=:all:", f"--python-version={python}", "--no-deps"]
+            subprocess.check_call([*pip, *flags, "-r", lock, "--dest", directory])
     return directory
 
 

@@ -45,6 +45,11 @@ def skip(what: str) -> None:
         print(f"{what}: not possible on this machine", file=skipped)
 
 
+def count(what: str) -> None:
+    """Says how much a scenario has tried. The record of the long stages keeps this line."""
+    print(f"counted: {what}", flush=True)
+
+
 def reserve_ports(stack: contextlib.ExitStack) -> int:
     """Returns the first of 99 ports. A listener on the next one keeps other runs away."""
     for base in PORT_BASES:
@@ -73,10 +78,11 @@ class Run:
     def say(self, what: str) -> None:
         print(f"{time.monotonic() - self.began:4.0f} s  {what}", flush=True)
 
-    def outrigger(self, *words: str) -> "subprocess.CompletedProcess[str]":
+    def outrigger(self, *words: str, variables: dict[str, str] | None = None) -> "subprocess.CompletedProcess[str]":
         """Runs a command. Its output is also written to commands.log."""
         command, began = [self.given.outrigger, *words], time.monotonic() - self.began
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        environment = os.environ | (variables or {})
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
         with (self.root / "commands.log").open("a") as log:
             when = f"{began:.1f} to {time.monotonic() - self.began:.1f} s"
             log.write(f"{when}: {' '.join(words)}\n{done.stdout}{done.stderr}")

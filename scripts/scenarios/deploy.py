@@ -2,6 +2,7 @@
 """Runs `outrigger deploy` against hosts with real sshd and systemd, in containers.
 
 short       a new project on three hosts answers over HTTPS, gets a changed line, and goes back from a broken one
+units       the two units of the Debian package: an executable program and one with a native library are rolled back
 typescript  the same for TypeScript, with a library from a directory. Needs Node.js 22.18 in NEW_NODE
 changes     under load: code, a migration, libraries, a secret, Outrigger itself, one host to three, a replaced host, a new key
 restore     all hosts are destroyed, and the shop comes back from its bucket. Needs weed
@@ -23,10 +24,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 from harness.deployed_shop import SECRET, Shop, bucket, library
-from harness.hosts import Host, Network, prepare_engine
+from harness.hosts import DEBIAN, Host, Network, prepare_engine
 from harness.manual import follow_pages
 from harness.project import Project
-from harness.run import Run, begin, fail, skip, until
+from harness.run import Run, begin, count, fail, skip, until
+from harness.units import units
 
 
 def first_answer(project: Project, hosts: list[Host], file: str, query: str, broken: str) -> None:
@@ -183,7 +185,9 @@ def changes(run: Run, network: Network) -> None:
 def restore(run: Run, network: Network) -> None:
     if not shutil.which("weed"):
         return skip("deploy --restore, which needs weed")
-    old, new, credentials = network.add(3), network.add(3), bucket(run, network)
+    credentials = bucket(run, network)
+    old = network.add(3)
+    new = network.add(3)
     shop = Shop(run, network, "archived", old)
     shop.append("outrigger.toml", 'archive = "s3://backups/shop"\n')
     shop.deploy("an archive without credentials", code=2, says="OUTRIGGER_BUCKET_KEY_ID")
@@ -297,7 +301,7 @@ def kills(run: Run, network: Network) -> None:
         check_one_cluster(shop, hosts[1:])
         for host in hosts:
             host.destroy()
-    run.say(f"{sum(counts)} deployments were interrupted")
+    count(f"{sum(counts)} interrupted deployments")
 
 
 def refusals(run: Run, network: Network) -> None:
@@ -368,7 +372,9 @@ def manual(run: Run, network: Network) -> None:
     return follow_pages(run, network)
 
 
-PARTS = {it.__name__: it for it in (short, typescript, changes, restore, kills, refusals, manual)}
+PARTS = {
+    it.__name__: it for it in (short, units, typescript, changes, restore, kills, refusals, manual)
+}
 
 
 def main() -> None:
@@ -378,9 +384,14 @@ def main() -> None:
     parser.add_argument("part", choices=PARTS)
     parser.add_argument("--kills", type=int, default=20)
     parser.add_argument("--slowness", type=float, default=1, help="stretches the drawn moments")
+    parser.add_argument(
+        "--debian", nargs="+", choices=DEBIAN, default=["13", "12"], help="of the hosts, in turn"
+    )
     with begin(parser, "deploy") as run:
-        if prepare_engine(run):
-            PARTS[run.given.part](run, Network(run))
+        if prepare_engine(run, run.given.debian):
+            network = Network(run, run.given.debian)
+            PARTS[run.given.part](run, network)
+            count(f"{network.count} hosts with Debian {' and '.join(sorted(run.given.debian))}")
         else:
             skip("deploy, which needs Docker and ssh")
 

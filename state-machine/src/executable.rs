@@ -5,8 +5,14 @@ use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{Access, access};
+use rustix::io::Errno;
+
 /// The kernel reads this much of a script.
 const FIRST_BYTES: u64 = 256;
+const NOT_PERMITTED: &str = "its file system is mounted with noexec, or this user may not run it. \
+    A node runs the kept versions of a program from its data directory, so allow programs there; \
+    in a unit of systemd, with ExecPaths=";
 
 /// Returns the file of a program. A name without a `/` is searched for in `PATH`.
 pub fn find(program: &Path) -> Option<PathBuf> {
@@ -24,6 +30,9 @@ pub fn fault(program: &Path) -> Option<String> {
     let file = find(program)?;
     if !is_executable(&file) {
         return Some(format!("it is not executable. Run: chmod +x {}", file.display()));
+    }
+    if access(&file, Access::EXEC_OK) == Err(Errno::ACCESS) {
+        return Some(NOT_PERMITTED.to_owned());
     }
     let mut start = Vec::new();
     File::open(file).ok()?.take(FIRST_BYTES).read_to_end(&mut start).ok()?;

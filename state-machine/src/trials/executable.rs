@@ -255,6 +255,9 @@ impl Executable {
         let (keeper, theirs) = std::os::unix::net::UnixStream::pair()?;
         let ready = directory.join(READY_FILE);
         drop(fs::remove_file(&ready));
+        if let Some(fault) = crate::executable::fault(Path::new(&command[0])) {
+            return Err(io::Error::other(fault).into());
+        }
         let mut command = self.command(&command[0], directory);
         if let Some(output) = output {
             command.stdout(output.try_clone()?).stderr(output);
