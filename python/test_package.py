@@ -91,6 +91,11 @@ def test_values_keep_their_types_through_sql(box: Sandbox) -> None:
     assert box.sql("SELECT ?, ? > datetime('2026-03-29 01:30')", math.inf, at) == [(math.inf, 1)]
 
 
+def test_statement_that_writes_gets_advice_that_a_test_can_follow(box: Sandbox) -> None:
+    with pytest.raises(Refused, match=r"this statement writes\. To prepare rows, use connect\(\)"):
+        box.sql("INSERT INTO t VALUES (1)")
+
+
 @pytest.mark.parametrize(("code", "error", "text"), [
     ("refuse(3)", Odd, "^3 is odd$"),
     ("tx.sql('INSERT INTO t SELECT v FROM t')", outrigger.ConstraintFailed, "UNIQUE"),

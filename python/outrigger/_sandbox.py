@@ -29,6 +29,9 @@ T = TypeVar("T")
 P = ParamSpec("P")
 S = TypeVar("S", bound="Sandbox")
 _START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+# The node's advice for a statement that writes is meant for the command `outrigger sql`.
+_FOR_OPERATORS = "An admin can allow that with --write"
+_FOR_TESTS = "To prepare rows, use connect() of the sandbox"
 
 
 def _declare(app: App) -> dict[str, Any]:
@@ -225,7 +228,7 @@ class Sandbox(Caller):
         command = {"signed": [text, self.caller]} if self.caller else {"submit": text}
         self._order(**{"query": text} if is_query else command)
         if "refused" in self._last:
-            raise refusal(self._last["refused"], scope)
+            raise refusal(self._last["refused"].replace(_FOR_OPERATORS, _FOR_TESTS), scope)
         return str(self._last["value"])
 
     def _order(self, new_app: App | None = None, /, **order: Any) -> None:
