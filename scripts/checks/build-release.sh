@@ -3,7 +3,8 @@
 #
 #   build-release.sh COMMIT
 #
-# The program has no optimisation. It stays in target/releases, so it is built only once.
+# Our own crates get no optimisation, and the libraries are those of the present build, as far as they are the same.
+# The program stays in target/releases, so it is built only once.
 # Exit code 77: the history does not have this commit.
 set -euo pipefail
 
@@ -14,7 +15,8 @@ if ! commit=$(git -C "$root" rev-parse --quiet --verify "$name^{commit}" 2>/dev/
   exit 77
 fi
 
-place=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}/releases/$commit")
+target=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}")
+place=$target/releases/$commit
 mkdir -p "$place"
 # Several tests can ask at the same time.
 exec 9>"$place/lock"
@@ -23,10 +25,17 @@ if [[ ! -x $place/outrigger ]]; then
   mkdir -p "$place/build"
   git -C "$root" archive "$commit" | tar -x -C "$place/build"
   cd "$place/build"
-  # The settings of the present build must not make this one slower.
-  unset RUSTC_WORKSPACE_WRAPPER CARGO_BUILD_BUILD_DIR "${!CARGO_PROFILE_@}"
-  CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false \
-    cargo build --locked --package outrigger --bin outrigger --target-dir target >&2 9>&-
+  unset RUSTC_WORKSPACE_WRAPPER
+  # Cargo tells the crates of two trees apart only by their versions and settings, and no other build has these.
+  settings=()
+  for package in $(cargo metadata --no-deps --format-version 1 | grep -oP '"name":"\K[^"]+(?=","version")'); do
+    for setting in opt-level=0 debug-assertions=false codegen-units=19; do
+      settings+=(--config "profile.dev.package.$package.$setting")
+    done
+  done
+  # With the whole workspace, the libraries have the same features as in the tests.
+  OUTRIGGER_COMMIT=$commit CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$target \
+    cargo build --locked --workspace --bin outrigger --target-dir target "${settings[@]}" >&2 9>&-
   mv target/debug/outrigger "$place"
   rm -rf "$place/build"
 fi
