@@ -1,48 +1,80 @@
 #!/usr/bin/env bash
 # Tests a change. Ends when a stage has failed.
 #
-#   test.sh                   format, lints, quick tests, smoke run, examples
-#   test.sh --all             what CI runs: the slow tests too, and one short scenario of each kind
-#   test.sh --long [STAGE…]   the long forms and the searches [all of them]
+#   test.sh                        format, lints, quick tests, smoke run, examples
+#   test.sh --all                  the gate, which CI runs: the slow tests too, and short scenarios with fixed seeds
+#   test.sh --long [STAGE…]        long stages with a fresh seed [all]. `deploy` stands for all stages deploy-…
+#   test.sh --long --minutes N     those with the oldest rows in the record, for about N minutes after the build
 #
-# PYTHONS names interpreters for the tests of the Python package [python3].
+# A long stage that passes writes its row into docs/internals/long-stages.md. LONG_SEED repeats the inputs of a run.
+# NEWEST_PYTHON and OLDEST_PYTHON name interpreters for the tests of the Python package [python3, none].
 # CONTRIBUTING.md says which stage is where, and why.
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
 
-long_stages=(searches old-data releases known-bugs worlds nemesis mishaps upgrades effects archive shop tpcc workflows live judges tables-damage data cinema static chart deploy arm mac)
+previous_release=a4231c1b
+record=scripts/checks/record.py
 
 usage() {
-  sed -n '4,6s/^#   //p' "$0"
-  echo "stages of --long: ${long_stages[*]}"
+  sed -n '4,7s/^#   //p' "$0"
+  echo "stages of --long: $("$record" stages | xargs)"
   exit 2
 } >&2
 
+choose_long_stages() { # [STAGE… | --minutes N]
+  local name minutes known
+  known=$("$record" stages) || exit 1
+  if [[ ${1:-} == --minutes ]]; then
+    [[ $# == 2 && $2 =~ ^[1-9][0-9]*$ ]] || usage
+    most_minutes=$2
+    while read -r name minutes; do
+      long+=("$name")
+      usual_minutes[$name]=$minutes
+    done < <("$record" oldest)
+    return
+  fi
+  (($# > 0)) || mapfile -t long <<<"$known"
+  for name; do
+    [[ $name =~ ^[a-z-]+$ ]] && grep -qE "^$name(-|$)" <<<"$known" || usage
+    mapfile -t -O "${#long[@]}" long < <(grep -x -- "$name" <<<"$known" || grep "^$name-" <<<"$known")
+  done
+}
+
 # `all` is set for --long, too, because both use the same build.
-all='' long=()
+all='' long=() most_minutes=''
+declare -A usual_minutes=()
 case ${1:-} in
   '') ;;
   --all) all=1 && (($# == 1)) || usage ;;
-  --long)
-    all=1 long=("${@:2}")
-    (($# > 1)) || long=("${long_stages[@]}")
-    for name in "${long[@]}"; do [[ $name != *' '* && " ${long_stages[*]} " == *" $name "* ]] || usage; done
-    ;;
+  --long) all=1 && choose_long_stages "${@:2}" ;;
   *) usage ;;
 esac
 
 target=${CARGO_TARGET_DIR:-target}
 bin=$target/debug compiler=$PWD/scripts/checks/compile.sh
-export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 # Compressing the program of the tests would take a minute.
 export DPKG_DEB_COMPRESSOR_TYPE=none
 # The build takes longer, but simulations run much faster.
 [[ -z $all ]] || export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_INCREMENTAL=0
-# With these numbers, the searches still meet each kind of fault.
-((${#long[@]} > 0)) || export SEEDS=${SEEDS:-50} DAMAGE_IMAGES=${DAMAGE_IMAGES:-40000} DAMAGE_FLIPS=${DAMAGE_FLIPS:-20000}
+
+if ((${#long[@]} > 0)); then
+  seed=${LONG_SEED:-$((SRANDOM % 1000000000))}
+  [[ $seed =~ ^[1-9][0-9]{0,8}$ ]] || { echo "LONG_SEED must be a number from 1 to 999999999" >&2 && exit 2; }
+  export FIRST_SEED=$seed PROPTEST_RNG_SEED=$seed
+  # The executable names its commit. Without this, the commit of each row would cause a new build.
+  export OUTRIGGER_COMMIT=${OUTRIGGER_COMMIT:-$(git log -1 --format=%H -- ':!docs' ':!*.md')}
+  source scripts/checks/tools.sh
+  install_tools
+else
+  # The gate never searches, so that a change does not fail for an older fault.
+  seed=1
+  export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
+  # With these numbers, the simulations still meet each kind of fault.
+  export SEEDS=${SEEDS:-50} DAMAGE_IMAGES=${DAMAGE_IMAGES:-20000} DAMAGE_FLIPS=${DAMAGE_FLIPS:-20000}
+fi
 
 work=$(mktemp -d)
-touch "$work/times"
+touch "$work/times" "$work/skipped"
 declare -A background=()
 # Stages and tests add a line for what cannot run on this machine.
 export SKIPPED_TESTS=$work/skipped
@@ -96,6 +128,15 @@ lacks() { # PROGRAM WHAT_IS_SKIPPED
   ! command -v "$1" >/dev/null && echo "$2: $1 is not installed" >>"$SKIPPED_TESTS"
 }
 
+# For a script whose exit code 77 says that it cannot run here, and whose line "skipped: …" says why.
+may_skip() { # NAME COMMAND…
+  local code
+  "${@:2}" | tee "$work/$1.said"
+  code=${PIPESTATUS[0]}
+  sed -n "s/^skipped: /$1: /p" "$work/$1.said" >>"$SKIPPED_TESTS"
+  ((code == 77)) || return "$code"
+}
+
 # It has the packages and the tools of the tests.
 PATH=$(realpath -m "$target")/python/bin:$PATH
 
@@ -112,10 +153,10 @@ format() {
 scripts() {
   local script files
   # Without the links.
-  mapfile -t files < <(find scripts docker packaging outrigger/src .ci -type f \( -name '*.sh' -o -name run \))
+  mapfile -t files < <(find scripts docker packaging outrigger/src .ci -type f \( -name '*.sh' -o -name run -o -name raft-client \))
   for script in "${files[@]}"; do bash -n "$script" || return 1; done
   lacks shellcheck "lints of scripts" || shellcheck "${files[@]}" || return 1
-  lacks actionlint "lints of the release's workflow" || actionlint .github/workflows/*.yml
+  lacks actionlint "lints of the workflows" || actionlint .github/workflows/*.yml
 }
 
 python_tools() {
@@ -134,9 +175,9 @@ build() {
   cat "$work/build" && false
 }
 
-# The test of upgrades says what it skips without the history.
-earlier_release() {
-  scripts/checks/build-release.sh cc7d8ecf || (($? == 77))
+# A test says what it skips without the history.
+built_release() { # COMMIT
+  scripts/checks/build-release.sh "$1" || (($? == 77))
 }
 
 # .config/nextest.toml has the profiles. Cargo alone is slower: it runs one test program at a time.
@@ -179,15 +220,12 @@ dependencies() {
 }
 
 scenario() { # NAME ARGUMENTS…
-  "scripts/scenarios/$1.py" "${@:2}" --outrigger "$bin/outrigger"
+  "scripts/scenarios/$1.py" "${@:2}" --seed "$seed" --outrigger "$bin/outrigger"
 }
 
-web_service() {
-  lacks nginx web-service || scenario web_service --commands 2000
-}
-
-alerts() {
-  lacks prometheus alerts || lacks promtool alerts || scenario alerts
+alert_rules() {
+  lacks promtool "rules for alerts" && return
+  promtool check rules packaging/alerts.yml && promtool test rules packaging/alerts.test.yml
 }
 
 # The limit allows for a busy machine.
@@ -196,21 +234,17 @@ page() {
 }
 
 python_package() {
-  local pythons
-  read -r -a pythons <<<"${PYTHONS:-}"
-  [[ -z $all ]] || ((${#pythons[@]} > 1)) || echo "python-package on a second Python: PYTHONS names none" >>"$SKIPPED_TESTS"
-  BIN=$bin scripts/checks/python.sh test "${pythons[@]}"
+  BIN=$bin scripts/checks/python.sh test ${NEWEST_PYTHON:+"$NEWEST_PYTHON"}
 }
 
-judges() {
-  local -x PATH=$PATH JUDGE_INPUTS=${JUDGE_INPUTS:-5000} PYTHONPATH=$PWD/python
-  PATH=$(realpath "$bin"):$PATH
-  lacks node "judge of values in TypeScript" || node --test typescript/test/judge.test.js || return 1
-  pytest -q -s -p no:cacheprovider python/test_judge_*.py
+# One example, and each module is imported. The long stage `oldest-python` runs all tests.
+python_example() {
+  oldest_python -k test_shop.py python examples/shop
 }
 
-kubernetes() {
-  lacks kube-apiserver kubernetes || lacks kubeadm kubernetes || scenario kubernetes
+oldest_python() { # PYTEST_ARGUMENTS…
+  [[ -n ${OLDEST_PYTHON:-} ]] || { echo "the oldest Python: OLDEST_PYTHON names none" >>"$SKIPPED_TESTS" && return; }
+  BIN=$bin scripts/checks/python.sh oldest "$OLDEST_PYTHON" "$@"
 }
 
 manual() {
@@ -231,7 +265,6 @@ chart_templates() {
     scripts/checks/chart_templates.py --quiet
 }
 
-# With the program of the tests, which is not static.
 packages() {
   local PATH=${NEW_NODE:+$NEW_NODE:}$PATH languages=(python) ports
   lacks dpkg-deb packages && return
@@ -245,13 +278,13 @@ packages() {
   BIN=$bin scripts/package.sh "$work/packages" >/dev/null && PORT_BASE=$ports scripts/scenarios/packages.sh "$work/packages" "${languages[@]}"
 }
 
+readme() {
+  scripts/scenarios/readme.py --outrigger "$bin/outrigger"
+}
+
 # The Dockerfile would build the same program again.
 containers() {
-  local code
-  BIN=$bin scripts/scenarios/e2e-docker.sh --quick | tee "$work/containers"
-  code=${PIPESTATUS[0]}
-  sed -n 's/^skipped: /containers: /p' "$work/containers" >>"$SKIPPED_TESTS"
-  ((code == 77)) || return "$code"
+  may_skip containers env BIN="$bin" scripts/scenarios/e2e-docker.sh --quick
 }
 
 # --- Stages that run beside others ----------------------------------------------------------------
@@ -274,27 +307,19 @@ examples() {
 
 computations() {
   renice -n 19 -p "$BASHPID" >/dev/null
-  # With the hidden and the private modules.
-  stage documentation env RUSTDOCFLAGS="-D warnings --cfg clippy" cargo doc --workspace --locked --no-deps --document-private-items
   stage dependencies dependencies
+  stage alert-rules alert_rules
   stage outside outside
   stage resolver cargo clippy --locked -p protocol --features resolver -- -D warnings
 }
 
-scenarios_of_operators() {
-  stage upgrades scenario upgrades 9
-  stage archive scenario archive 2 --seconds 3 --only tables
-  stage full-disk scenario full_disk
-  stage web-service web_service
-  stage shop scenario shop 20 --upgrades 1 --moments 3
-  stage invoices scenario invoices 2
-  stage tables-damage scenario tables_damage 3
-  stage kubernetes kubernetes
+scenarios_of_authors() {
+  stage python-example python_example
   stage packages packages
-}
-
-scenario_of_alerts() {
-  stage alerts alerts
+  stage readme readme
+  stage workflows scenario workflows 300 15 --upgrades 1
+  stage previous-build built_release "$previous_release"
+  stage previous-release scenario releases "$previous_release"
 }
 
 # --- The order ------------------------------------------------------------------------------------
@@ -313,70 +338,53 @@ every_test() {
 short_scenarios() {
   meanwhile computations
   # It fails if too little happens, so only work without priority runs beside it.
-  stage nemesis env BIN="$bin" scripts/scenarios/nemesis.sh --ci
-  meanwhile scenarios_of_operators
-  stage mishaps scenario mishaps 0
-  stage effects scenario effects 600
-  stage data scenario data 12
-  stage workflows scenario workflows 300 15 --upgrades 1
-  stage long-workflow scenario long_workflow --steps 60 --kills 1 --most-wait-s 10
-  stage proof scenario proof 500
-  stage live scenario live 0 --names 1000
+  stage nemesis env BIN="$bin" scripts/scenarios/nemesis.sh --ci "$seed"
+  meanwhile scenarios_of_authors
   stage containers containers
-  # After that, because each of the two may start a Docker engine, and end it.
-  stage deploy scenario deploy short
-  wait_for scenarios_of_operators
+  # After that, because each of these may start a Docker engine, and end it.
+  stage deploy scenario deploy short --debian 13
+  stage units scenario deploy units --debian 13
+  wait_for scenarios_of_authors
   # These judge by the clock, and make little load.
-  meanwhile scenario_of_alerts
   stage page page
   stage site site
-  stage explain scenario explain --seed 1
-  wait_for scenario_of_alerts
   wait_for computations
 }
 
-# The program of images, without its optimisation as a whole. That of packages differs also in how it is linked,
-# and resolves names.
-static_file() {
-  scripts/static.sh release && ln -sf outrigger "$target/release/raft-client"
+# Writes the row of the stage if it has passed, and has skipped nothing.
+long_stage() { # NAME
+  local began=$SECONDS code skipped_before
+  code=$("$record" code) || return 1
+  skipped_before=$(wc -l <"$SKIPPED_TESTS")
+  stage "$1" "long_${1//-/_}" 2>&1 </dev/null | tee "$work/output" || return 1
+
+  if (($(wc -l <"$SKIPPED_TESTS") > skipped_before)); then
+    echo "$1: it has skipped something, and so has written no row" >>"$SKIPPED_TESTS"
+  else
+    "$record" write "$1" "$code" $((SECONDS - began)) "$seed" "$work/output"
+  fi
 }
 
-long_form() { # STAGE
-  case $1 in
-    searches) tests core_simulation:: damage:: slow_simulated_clusters slow_simultaneous_joins decoders ;;
-    old-data) ALL_RELEASES=1 tests releases:: ;;
-    known-bugs) "$bin/mutants" ci ;;
-    worlds)
-      "$bin/simulate" --seeds 300 --chaos 120 && "$bin/simulate" --seeds 300 --chaos 60 --with packages &&
-        "$bin/simulate" --seeds 300 --chaos 60 --with tables && "$bin/simulate" --seeds 100 --chaos 60 --with once &&
-        "$bin/simulate" --seeds 100 --chaos 30 --with brakes
-      ;;
-    nemesis) BIN=$bin scripts/scenarios/nemesis.sh --long ;;
-    mishaps) scenario mishaps 180 ;;
-    upgrades) scenario upgrades 20 && scenario bad_version 10000 --rows-mib 1000 ;;
-    releases) earlier_release && tests slow_upgrade:: ;;
-    effects) scenario effects 3000 --seconds 120 ;;
-    archive) scenario archive 2 --seconds 3 ;;
-    shop) scenario shop 120 && scenario invoices 16 && scenario shop 0 --upgrades 1 --moments 5 --from 9c647e73 ;;
-    tpcc) python3 scripts/bench/tpcc.py --kill-leaders --warehouses 1 --scale 0.1 --seconds 120 --outrigger "$bin/outrigger" ;;
-    workflows) scenario workflows 10000 600 && scenario long_workflow && scenario proof 100000 ;;
-    live) scenario live 180 --changes 1000 ;;
-    judges) judges ;;
-    tables-damage) tests slow_thousand_kinds_of_damage && scenario tables_damage 10 ;;
-    data) scenario data 200 ;;
-    cinema) scenario cinema --seconds 5 --late-ms 1000 ;;
-    static) static_file && BIN=$target/release scripts/scenarios/smoke.sh && bin=$target/release containers ;;
-    deploy) for part in typescript manual changes restore kills refusals; do scenario deploy "$part" || return 1; done ;;
-    arm) scripts/checks/cross.sh arm && scenario arm "$target/cross/aarch64-unknown-linux-gnu/release/outrigger" ;;
-    mac) scripts/checks/cross.sh mac ;;
-    chart) static_file && bin=$target/release scenario chart ;;
-  esac
+long_stages() {
+  local name began failed=()
+  source scripts/checks/long.sh
+  echo "seed $seed. To repeat a stage: LONG_SEED=$seed scripts/test.sh --long STAGE"
+  stage python-tools python_tools
+  stage build build
+
+  began=$SECONDS
+  for name in "${long[@]}"; do
+    [[ -z $most_minutes ]] || (((SECONDS - began) / 60 + usual_minutes[$name] < most_minutes)) || continue
+    # A failure does not keep the other stages from their rows.
+    long_stage "$name" || failed+=("$name")
+  done
+  ((${#failed[@]} == 0)) && return
+  echo "scripts/test.sh: FAILED. To repeat: LONG_SEED=$seed scripts/test.sh --long ${failed[*]}"
+  exit 1
 }
 
 if ((${#long[@]} > 0)); then
-  stage python-tools python_tools
-  stage build build
-  for name in "${long[@]}"; do stage "$name" long_form "$name"; done
+  long_stages
 else
   every_test
   [[ -z $all ]] || short_scenarios

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Fuzzes the decoders. Needs a nightly toolchain and a C++ compiler.
+# Fuzzes the decoders. Needs a C++ compiler.
 #
 #   fuzz.sh [SECONDS] [TARGET…]   fuzz each target for SECONDS [60 s, all targets]
 #   fuzz.sh build                 only build
@@ -12,6 +12,7 @@
 #   MERGE      1: do not fuzz. Reduce the corpus to the smallest inputs of the same coverage
 #   JOBS       number of targets that run at the same time     [2]
 #   RUNS       maximum number of inputs per target             [no limit]
+#   FIRST_SEED the seed of the fuzzer                          [random]
 #   MAX_LEN    maximum size of an input, in bytes              [8192]
 set -uo pipefail
 cd "$(dirname "$(realpath "$0")")/../.." || exit 1
@@ -27,7 +28,7 @@ export RUSTFLAGS="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4
 mapfile -d '' targets < <(grep -ozP '\btarget\(\s*"\K\w+' proof/src/decoders/mod.rs)
 
 build() {
-  cargo +nightly build --release --locked --manifest-path proof/fuzz/Cargo.toml --target "$host" --target-dir "$work/build"
+  cargo build --release --locked --manifest-path proof/fuzz/Cargo.toml --target "$host" --target-dir "$work/build"
 }
 
 fuzz() { # SECONDS TARGET
@@ -41,7 +42,7 @@ fuzz() { # SECONDS TARGET
     merge "$2" "$found"
     return
   fi
-  TARGET=$2 CORPUS=$found "$binary" -max_total_time="$1" -runs="${RUNS:--1}" -max_len="${MAX_LEN:-8192}" -timeout=10 -rss_limit_mb=512 -print_final_stats=1 \
+  TARGET=$2 CORPUS=$found "$binary" -max_total_time="$1" -runs="${RUNS:--1}" -max_len="${MAX_LEN:-8192}" -seed="${FIRST_SEED:-0}" -timeout=10 -rss_limit_mb=512 -print_final_stats=1 \
     -artifact_prefix="$work/broken/$2-" "$found" >"$work/$2.log" 2>&1 &
   wait $!
   local code=$? executions corpus_inputs

@@ -3,9 +3,11 @@
 #
 #   python.sh setup [--all]   makes or reuses the virtual environment target/python; --all adds gunicorn and Playwright
 #   python.sh lint            lints, the format of new files, and types
-#   python.sh test [PYTHON…]  the tests, in that environment or once with each interpreter. Tests that are marked
-#                             `first_python` judge the node or need a browser, so only the first interpreter runs them.
-#                             Name the newest first: only its skipped tests are listed in SKIPPED_TESTS.
+#   python.sh test [PYTHON]   all tests, in that environment or with this interpreter
+#   python.sh some ARGUMENT…  pytest with these arguments, in that environment
+#   python.sh oldest PYTHON ARGUMENT…
+#                             the same with an old interpreter. It leaves out the tests that are marked `first_python`,
+#                             which judge the node or need a browser, and does not list those that need a newer Python
 #
 #   BIN               directory of `outrigger`                 [target/debug]
 #   CARGO_TARGET_DIR  directory for the virtual environments   [target]
@@ -57,37 +59,46 @@ lint() {
     outrigger/src/init/python examples/{shop,invoices,seats.py,backfill.py}
 }
 
-run_tests() { # DIRECTORY [OPTION…]
+run_tests() { # DIRECTORY PYTEST_ARGUMENTS…
+  local bin
+  bin=$(realpath -m "${BIN:-$target/debug}")
+  [[ -x $bin/outrigger ]] || fail "$bin has no outrigger: build it, or set BIN"
   "$1/bin/python3" --version
   # Programs get the package as pip installs it. From the sources, each of their starts would compile it.
   local packages=$1/copy/site-packages
   rm -rf "$packages" && mkdir -p "$packages" && cp -r python/outrigger "$packages"
   "$1/bin/python3" -m compileall -qf "$packages"
-  PATH=$bin:$1/bin:$PATH PYTHONPATH=$packages "$1/bin/python3" -m pytest -q -rfEs -p no:cacheprovider "${@:2}" \
-    python examples/{shop,invoices} | tee "$1/report"
+  PATH=$bin:$1/bin:$PATH PYTHONPATH=$packages "$1/bin/python3" -m pytest -q -rfEs -p no:cacheprovider "${@:2}" | tee "$1/report"
   sed -En 's/^SKIPPED \[[0-9]+\] //p' "$1/report" >>"${SKIPPED_TESTS:-/dev/null}"
 }
 
-tests() { # [PYTHON…]
-  local bin python directory groups=(web) options=()
-  bin=$(realpath -m "${BIN:-$target/debug}")
-  [[ -x $bin/outrigger ]] || fail "$bin has no outrigger: build it, or set BIN"
-  if (($# == 0)); then
-    environment "$tools" python3 lint
-    run_tests "$tools"
-  fi
-  for python in "$@"; do
-    directory=$tools-$("$python" -c 'import platform; print(platform.python_version())') || fail "$python is no Python"
-    environment "$directory" "$python" "${groups[@]}"
-    run_tests "$directory" "${options[@]}"
-    groups=() options=(-m 'not first_python') SKIPPED_TESTS=
-  done
+environment_for() { # PYTHON [GROUP…]
+  local version
+  version=$("$1" -c 'import platform; print(platform.python_version())') || fail "$1 is no Python"
+  directory=$tools-$version
+  environment "$directory" "$@"
 }
 
+all_tests=(python examples/{shop,invoices})
 case $* in
   setup) environment "$tools" python3 lint ;;
   'setup --all') environment "$tools" python3 lint web ;;
   lint) lint ;;
-  test | 'test '*) tests "${@:2}" ;;
-  *) fail "usage: python.sh setup [--all] | lint | test [PYTHON…]" ;;
+  test)
+    environment "$tools" python3 lint
+    run_tests "$tools" "${all_tests[@]}"
+    ;;
+  'test '*)
+    environment_for "$2" web
+    run_tests "$directory" "${all_tests[@]}"
+    ;;
+  'some '*)
+    environment "$tools" python3 lint
+    run_tests "$tools" "${@:2}"
+    ;;
+  'oldest '*)
+    environment_for "$2"
+    SKIPPED_TESTS='' run_tests "$directory" -m 'not first_python' "${@:3}"
+    ;;
+  *) fail "usage: python.sh setup [--all] | lint | test [PYTHON] | some ARGUMENT… | oldest PYTHON ARGUMENT…" ;;
 esac

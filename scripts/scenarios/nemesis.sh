@@ -2,8 +2,8 @@
 # Injects faults into a cluster of real processes on this machine, and checks what the clients saw.
 #
 #   nemesis.sh [SECONDS [SEED [FAULT…]]]     one run [60 s, random seed, all possible faults]
-#   nemesis.sh --ci [SEED]                   three runs: all faults, EXEC and ETCD with chosen faults [random seed]
-#   nemesis.sh --long [SEED]                 the same, and all faults with EXEC and with EMBEDDED
+#   nemesis.sh --ci [SEED]                   two runs: all faults, and EXEC with chosen faults [random seed]
+#   nemesis.sh --long [SEED]                 the same, all faults with EXEC and with EMBEDDED, and ETCD with chosen faults
 #   nemesis.sh --list                        list the faults
 #
 # As root, each node gets its own network and one node a small disk. Both are removed at the end.
@@ -92,7 +92,7 @@ case ${1:-} in
     fi
     # A run reaches about half of the faults. Each of these must have an effect, whatever the seed.
     NO_CLOCK=1 EXEC=1 run 30 $((seed + 3)) kill-node kill-member pause-program failing-sync || exit
-    NO_CLOCK=1 ETCD=1 NODES=3 CLIENTS=20 run 15 $((seed + 4)) kill-node kill-all pause-node isolate
+    [[ $1 == --ci ]] || NO_CLOCK=1 ETCD=1 NODES=3 CLIENTS=20 run 15 $((seed + 4)) kill-node kill-all pause-node isolate
     ;;
   --list)
     build
