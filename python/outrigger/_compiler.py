@@ -104,8 +104,9 @@ def _names_order(it: Any) -> bool:
 class Compiler(SQLiteCompiler):
     def __init__(self, dialect: Any, statement: Any, *more: Any, **kw: Any) -> None:
         self.kinds = Kinds(dialect)
-        self._decimals, self._times = Decimals(self.kinds), Times(self.kinds)
         self._is_for_schema = statement is None
+        self._decimals = Decimals(self.kinds)
+        self._times = Times(self.kinds, self._is_for_schema)
         super().__init__(dialect, statement, *more, **kw)
 
     def visit_outrigger_sql(self, it: Sql, **kw: Any) -> str:
