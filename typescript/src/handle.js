@@ -197,6 +197,8 @@ class Handle {
     if (!this.program.hasNewRules) return json;
     let [arrived, problem] = [undefined, 'it adds other fields'];
     try {
+      // The receiver makes this check, too, but then the result is stored, and its workflow fails.
+      if (this.program.isStrict) this.checkWhole('result', parse(json));
       arrived = this.readResult(parse(json));
     } catch (error) {
       problem = /** @type {Error} */ (error).message;

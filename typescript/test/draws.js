@@ -133,6 +133,12 @@ function* covering() {
     }
   }
 
+  // These schemas accept their own output, but lose its field at that second check.
+  for (const move of MOVES) {
+    const schema = z.object({ r: z.any }).transform(move);
+    yield { ...checked(`{r: any} ${move}`, schema, { r: 'a' }, false), takesEachWay: true };
+  }
+
   const shape = {
     p: z.coercedBigint,
     q: z.string.default(uuid),
