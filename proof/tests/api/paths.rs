@@ -5032,4 +5032,30 @@ use state_machine::WARNINGS_QUERY as _;
 {fn f(){let _=protocol::machine::calls::Call::AwaitWrites(v::<u64>());}}
 {fn f(){let _=protocol::machine::calls::Call::Functions(v::<bool>());}}
 {fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::ForgetResults(v::<raft::consensus::Index>(),v::<raft::pipeline::Reply<()>>());}}
+use protocol::large_file::Paced as _;
+use raft::archive::Shelf as _;
+{fn f(){if let protocol::client::archive::ArchiveNote{others:it,..}=v::<&protocol::client::archive::ArchiveNote>(){let _:&Vec<String>=it;}}}
+{fn f(){let _:&raft::archive::Catalogue=<raft::archive::Archive>::files(v::<&raft::archive::Archive>());}}
+{fn f(){let _:()=<raft::archive::Catalogue>::add_named(v::<&mut raft::archive::Catalogue>(),v::<&str>());}}
+{fn f(){let _:()=<raft::archive::Catalogue>::follow(v::<&mut raft::archive::Catalogue>(),v::<&raft::archive::Catalogue>(),v::<raft::archive::Catalogue>());}}
+{fn f(){let _:Option<u64>=<protocol::client::archive::ArchiveNote>::behind_ms(v::<&protocol::client::archive::ArchiveNote>(),v::<u64>());}}
+{fn f(){let _:Result<raft::archive::Archive,raft::archive::ArchiveError>=<raft::archive::Archive>::on(v::<Box<(dyn raft::archive::Shelf)>>(),v::<&std::path::Path>(),v::<raft::archive::Catalogue>());}}
+{fn f(){let _:Result<raft::archive::Catalogue,raft::archive::ArchiveError>=<raft::archive::Catalogue>::of_one_cluster(v::<raft::archive::Catalogue>());}}
+{fn f(){let _=protocol::client::operator::Request::Brakes;}}
+{fn f(){let _=protocol::client::operator::Request::EntriesToArchive{from:v::<u64>()};}}
+{fn f(){let _=protocol::client::operator::Request::LaterEffects{offset:v::<u64>()};}}
+{fn f(){let _=protocol::client::operator::Request::NoteUser{user:v::<String>(),what:v::<String>()};}}
+{fn f(){let _=protocol::client::operator::Request::Pause{function:v::<Option<String>>(),user:v::<String>()};}}
+{fn f(){let _=protocol::client::operator::Request::ReleaseEffect{id:v::<String>()};}}
+{fn f(){let _=protocol::client::operator::Request::Resume{function:v::<Option<String>>(),user:v::<String>()};}}
+{fn f(){let _=protocol::client::operator::Request::Rollback{to:v::<Option<protocol::machine::versions::Version>>(),is_forced:v::<bool>(),user:v::<String>()};}}
+{fn f(){let _=protocol::client::operator::Request::TryVersion{version:v::<protocol::machine::versions::Version>()};}}
+{fn f(){let _=raft::archive::ArchiveError::OutOfReach{file:v::<std::path::PathBuf>(),why:v::<String>()};}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::Brakes(v());}}
+{fn f(){let _=raft::pipeline::digest_entries::ExtraEvent::ReleaseEffect(v::<String>(),v::<raft::pipeline::Reply<protocol::compat::Worded<protocol::client::effects::EffectsAnswer>>>());}}
+{fn f<'a>(){let _:protocol::large_file::Paced<'a>=<protocol::large_file::Paced<'a>>::new(v::<&'a std::fs::File>());}}
+{fn f<'a>(a0:(impl std::io::Read)){let _:std::io::Result<u64>=<protocol::large_file::Paced<'a>>::copy(a0,v::<&'a std::fs::File>());}}
+{fn f<This:raft::archive::Shelf>(){let _:()=<This as raft::archive::Shelf>::expect(v::<&This>(),v::<&mut (dyn std::iter::Iterator<Item=String>)>());}}
+{fn f<This:raft::archive::Shelf>(){let _:std::io::Result<Box<(dyn std::io::Read+Send)>>=<This as raft::archive::Shelf>::open(v::<&This>(),v::<&str>());}}
+{fn f<This:state_machine::bindings::program::Performer>(){let _:()=<This as state_machine::bindings::program::Performer>::begin_job(v::<&mut This>(),v());}}
 }
