@@ -6,13 +6,20 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
+use futures_util::future::BoxFuture;
 use hickory_resolver::config::{LookupIpStrategy, ResolveHosts, ServerOrderingStrategy};
 use hickory_resolver::lookup::Lookup;
 use hickory_resolver::proto::op::Query;
 use hickory_resolver::proto::rr::{Name, RecordType};
 use hickory_resolver::{Hosts, Resolver};
 
-pub(super) async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+/// The box hides the library's deeply nested types. With them, the compiler gives up on the tasks
+/// of `raft`, and only the build of the static file would show that.
+pub(super) fn resolve(address: &str) -> BoxFuture<'_, io::Result<Vec<SocketAddr>>> {
+    Box::pin(find(address))
+}
+
+async fn find(address: &str) -> io::Result<Vec<SocketAddr>> {
     if let Ok(address) = address.parse() {
         return Ok(vec![address]);
     }
