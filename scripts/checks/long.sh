@@ -52,7 +52,7 @@ long_old_data() {
 long_releases() {
   local commit
   for commit in "$previous_release" 3e42bcf2; do
-    scenario releases "$commit" --waiting 500 --orders 30 --faults 1 --moments 5 || return 1
+    scenario releases "$commit" --clients 8 --waiting 300 --orders 20 --faults 1 --moments 5 || return 1
   done
 }
 
@@ -65,7 +65,7 @@ long_old_releases() {
 
 long_judges() {
   local -x PATH=$PATH JUDGE_INPUTS=${JUDGE_INPUTS:-5000} JUDGE_SEED=$seed
-  lacks node "judge of values in TypeScript" || PATH=$(realpath "$bin"):$PATH node typescript/test/judge.test.js || return 1
+  lacks node "judge of values in TypeScript" || PATH=$(realpath "$bin"):$PATH node --test --test-reporter=spec typescript/test/judge.test.js || return 1
   python_tests -s python/test_judge_*.py
 }
 

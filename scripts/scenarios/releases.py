@@ -31,7 +31,6 @@ sys.path.insert(0, str(REPOSITORY / "python"))
 s3_server: Any = importlib.import_module("s3_server")
 
 ARCHIVE = "s3://backups/shop"
-CLIENTS = 4
 STOCK = 1_000_000
 # Of build-release.sh.
 NO_HISTORY = 77
@@ -143,7 +142,7 @@ class Shop(Caller):
             self.wrong.append(f"the payment of order {order} has got {refusal}")
 
     def buy(self, client: int) -> None:
-        for number in turns(self.run, 0.2):
+        for number in turns(self.run, 0.3):
             if self.is_closed:
                 return
             self.pay(self.place(f"{client}-{number}"))
@@ -251,7 +250,7 @@ def upgrade_from(run: Run, earlier: Release) -> None:
     present = present_release(run)
     shop = Shop(run, earlier)
     shop.unpaid = [shop.place(f"first-{number}") for number in range(run.given.waiting)]
-    clients = [run.thread(shop.buy, client) for client in range(CLIENTS)]
+    clients = [run.thread(shop.buy, client) for client in range(run.given.clients)]
     shop.work_under(shop.cluster.leader())
 
     held = shop.level()
@@ -276,7 +275,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("commit", help="of the earlier release")
     parser.add_argument("--waiting", type=int, default=30, help="workflows at the beginning")
-    parser.add_argument("--orders", type=int, default=5, help="under each leader, at least")
+    parser.add_argument("--clients", type=int, default=2)
+    parser.add_argument("--orders", type=int, default=3, help="under each leader, at least")
     parser.add_argument("--faults", type=int, default=0, help="after the restart of each node")
     parser.add_argument(
         "--moments", type=int, default=1, help="to read from the archive, and the last"
