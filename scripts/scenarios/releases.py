@@ -63,7 +63,7 @@ class Moment:
 
 
 def earlier_release(run: Run, commit: str) -> Release | None:
-    build = [REPOSITORY / "scripts/checks/build-release.sh", commit]
+    build = [str(REPOSITORY / "scripts/checks/build-release.sh"), commit]
     built = subprocess.run(build, stdout=subprocess.PIPE, text=True, check=False)
     if built.returncode == NO_HISTORY:
         return None
