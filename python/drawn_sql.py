@@ -320,7 +320,6 @@ _GROUPS: dict[str, list[Row]] = {
         ("/", "Interval", ["Interval", "Integer"], operator.truediv),
         ("*", "Interval", ["Interval", "Numeric"], operator.mul),
         ("extract", "Integer", ["Interval"], _extract("day")),
-        ("* before the year 1", "Interval", ["Interval"], lambda a: a * -2000),
         ("age", "Interval", ["DateTime", "DateTime"], func.age),
         *(("cast", "Text", [it], lambda a: sa.cast(a, sa.Text)) for it in _UNPRINTED),
     ],

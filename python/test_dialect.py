@@ -19,7 +19,7 @@ import sqlalchemy as sa
 from outrigger._dialect import Dialect
 from outrigger.sqlalchemy import engine, read_only_engine, session
 from sqlalchemy import func, select
-from sqlalchemy.dialects import postgresql
+from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 from test_clients import dev
 
@@ -278,6 +278,32 @@ def test_time_plus_timedelta_is_stored_as_a_time(bills: Bills) -> None:
     later = sa.update(Bill).values(due=DUE + timedelta(days=30, microseconds=7))
     bills.run(lambda tx: session(tx).execute(later))
     assert bills.box.sql("SELECT min(due) FROM bill") == [("2026-02-01 12:00:00.000007",)]
+
+
+@pytest.mark.parametrize("days", [739_800, 800_000])
+def test_time_before_the_year_1_is_compared_but_not_stored(bills: Bills, days: int) -> None:
+    early = DUE - days * DAY
+    assert bills.values(select(ID).where(ID == 1, early < NOON)) == [1]
+
+    copy = sa.insert(Bill).from_select(["due"], select(early))
+    for statement in sa.update(Bill).values(due=func.coalesce(early, DUE)), copy:
+        with pytest.raises(sa.exc.OperationalError, match="a time is out of range"):
+            bills.run(lambda tx, statement=statement: session(tx).execute(statement))
+
+
+def test_computed_time_matches_the_text_of_its_index(bills: Bills) -> None:
+    stays = sa.Table(
+        "stays", sa.MetaData(), sa.Column("start", sa.DateTime), sa.Column("length", sa.Interval)
+    )
+    end = stays.c.start + stays.c.length
+    sa.Index("ends", end, unique=True)
+    with engine(bills.box).begin() as connection:
+        stays.create(connection)
+
+    insert = sqlite.insert(stays).values(start=NOON, length=DAY).on_conflict_do_nothing([end])
+    for _ in range(2):
+        bills.run(lambda tx: session(tx).execute(insert))
+    assert bills.box.sql("SELECT count(*) FROM stays") == [(1,)]
 
 
 def test_time_with_a_zone_keeps_its_moment(bills: Bills) -> None:

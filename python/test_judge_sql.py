@@ -14,6 +14,7 @@ too large for its column. An input that PostgreSQL refuses has no right answer, 
 
 import contextlib
 import random
+import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from decimal import Decimal
@@ -121,7 +122,11 @@ class Databases(NamedTuple):
         except REFUSALS as error:
             return Verdict("refused", str(error)[:300])
         except (ValueError, ArithmeticError) as error:  # Its type cannot read a value.
-            return Verdict("different", repr(error))
+            # Python cannot read a year before 1 from PostgreSQL either.
+            is_too_early = re.search(
+                r"isoformat string: '-|year 0 is out|year must be in", str(error)
+            )
+            return Verdict("refused" if is_too_early else "different", repr(error))
 
         if came == right:
             return Verdict("equal")

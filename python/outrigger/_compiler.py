@@ -104,9 +104,8 @@ def _names_order(it: Any) -> bool:
 class Compiler(SQLiteCompiler):
     def __init__(self, dialect: Any, statement: Any, *more: Any, **kw: Any) -> None:
         self.kinds = Kinds(dialect)
+        self._decimals, self._times = Decimals(self.kinds), Times(self.kinds)
         self._is_for_schema = statement is None
-        self._decimals = Decimals(self.kinds)
-        self._times = Times(self.kinds, self._is_for_schema)
         super().__init__(dialect, statement, *more, **kw)
 
     def visit_outrigger_sql(self, it: Sql, **kw: Any) -> str:
@@ -432,7 +431,7 @@ class Compiler(SQLiteCompiler):
             if isinstance(key, str):
                 entity = statement.table._annotations.get("parententity")
                 key = getattr(entity, "c", {}).get(key, statement.table.c.get(key))
-            return self.stored(it, getattr(key, "type", None))
+            return self._times.readable(it, self.stored(it, getattr(key, "type", None)))
 
         if isinstance(values, list):
             return [(key, stored(key, it)) for key, it in values]

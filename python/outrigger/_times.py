@@ -105,15 +105,16 @@ def _check_unit(unit: Any) -> None:
         raise TypeError(f"{_OTHER_UNIT} {unit}. Use extract(), or compute it in Python")
 
 
-def _from_microseconds(count: Any, is_for_schema: bool) -> Sql:
+def _from_microseconds(count: Any) -> Sql:
     since = f"({{0}} + {_SECONDS_BEFORE_1970}000000)"
     whole = f"datetime({since} / 1000000 - {_SECONDS_BEFORE_1970}, 'unixepoch')"
-    # SQLite also writes years before 1, which no program can read. A check or an index keeps the
-    # text that it has in existing tables, because another text would need a migration.
-    if not is_for_schema:
-        whole = f"nullif(max({whole} COLLATE BINARY, '0001'), '0001')"
     failure = _failure("a time is out of range", "{0}")
     return Sql(f"coalesce({whole} || printf('.%06d', {since} % 1000000), {failure})", count)
+
+
+def _is_computed(it: Any) -> bool:
+    is_negated = getattr(it, "operator", None) is operators.neg
+    return bool(operands(it)) or is_negated or any(map(_is_computed, choices(it)))
 
 
 def padded(sql: str) -> str:
@@ -124,9 +125,8 @@ def padded(sql: str) -> str:
 class Times:
     """Each method returns what to compile in place of its argument."""
 
-    def __init__(self, kinds: Kinds, is_for_schema: bool) -> None:
+    def __init__(self, kinds: Kinds) -> None:
         self._kinds = kinds
-        self._is_for_schema = is_for_schema
 
     def comparable(self, it: Any) -> Any:
         kind = self._kinds.of(it)
@@ -180,13 +180,27 @@ class Times:
         count, kind = self._microseconds(it), self._kinds.of(it)
         if kind is Kind.INTEGER:
             return Sql(f"({{}} / {_DAY_US})", count)
-        time = _from_microseconds(count, self._is_for_schema)
+        time = _from_microseconds(count)
         return Sql("substr({}, 1, 10)", time) if kind is Kind.DATE else time
+
+    def readable(self, it: Any, value: Any) -> Any:
+        """Returns `value`, which is stored for `it`, or fails before the year 1, which no program reads.
+
+        Arithmetic itself must not check that, because its text would no longer match that of an index.
+        """
+        if not isinstance(it, elements.ClauseElement) or not _is_computed(it):
+            return value
+        if self._kinds.of(it) not in (Kind.INTERVAL, *DATED):
+            return value
+        failure = _failure("a time is out of range", "{0}")
+        return Sql(
+            f"coalesce(nullif(max(({{0}}) COLLATE BINARY, '0001'), '0001'), {failure})", value
+        )
 
     def negated(self, it: Any) -> Sql:
         if (kind := self._kinds.of(it)) is not Kind.INTERVAL:
             raise TypeError(f"a {name_of(kind)} has no negative. To sort by it, write desc(…)")
-        return _from_microseconds(Sql("(- {})", self._microseconds(it)), self._is_for_schema)
+        return _from_microseconds(Sql("(- {})", self._microseconds(it)))
 
     def _microseconds(self, it: Any) -> Sql:
         """Returns those of an interval, or those since 1970."""
@@ -214,8 +228,7 @@ class Times:
         if name == "date_trunc" and len(kinds) == 2 and kinds[1] in DATED:
             return self._truncated(*call.arguments)
         if name == "sum" and kinds == [Kind.INTERVAL]:
-            total = call.of(name, *call.changed(self._microseconds))
-            return _from_microseconds(total, self._is_for_schema)
+            return _from_microseconds(call.of(name, *call.changed(self._microseconds)))
         if name == "nullif" and TIMES.intersection(kinds) and DATED.issuperset(kinds):
             return call.of(name, *call.changed(self.comparable))
         if self.mixes_dates(call.whole):
