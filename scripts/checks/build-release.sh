@@ -23,7 +23,8 @@ exec 9>"$place/lock"
 flock 9
 if [[ ! -x $place/outrigger ]]; then
   mkdir -p "$place/build"
-  git -C "$root" archive "$commit" | tar -x -C "$place/build"
+  # With their old times, cargo would take the files of another commit with the same version for built.
+  git -C "$root" archive "$commit" | tar -x --touch -C "$place/build"
   cd "$place/build"
   unset RUSTC_WORKSPACE_WRAPPER
   # Cargo tells the crates of two trees apart only by their versions and settings, and no other build has these.

@@ -52,12 +52,14 @@ long_old_data() {
 long_releases() {
   local commit
   for commit in "$previous_release" 3e42bcf2; do
+    # The scenario has a network of its own, in which cargo reaches no registry.
+    built_release "$commit" || return 1
     scenario releases "$commit" --clients 8 --waiting 300 --orders 20 --faults 1 --moments 5 || return 1
   done
 }
 
 long_old_releases() {
-  built_release cc7d8ecf && tests slow_upgrade:: && scenario shop 0 --upgrades 1 --moments 5 --from 9c647e73 &&
+  built_release cc7d8ecf && built_release 9c647e73 && tests slow_upgrade:: && scenario shop 0 --upgrades 1 --moments 5 --from 9c647e73 &&
     counted "from cc7d8ecf and 9c647e73"
 }
 
@@ -88,8 +90,14 @@ long_documentation() {
 
 # --- Real processes among faults ------------------------------------------------------------------
 
+# The nemesis lists the faults that this machine lacks, and also those that make no sense for a kind of cluster.
+with_faults_that_apply() { # COMMAND…
+  local reasons='the state machine is built in|a node is one process|the number of processes is fixed|switched off'
+  BIN=$bin "$@" | sed -Eu "s/^skipped: (.*: ($reasons))$/does not apply: \1/"
+}
+
 long_nemesis() {
-  BIN=$bin scripts/scenarios/nemesis.sh --long "$seed" && counted "5 histories"
+  may_skip nemesis with_faults_that_apply scripts/scenarios/nemesis.sh --long "$seed" && counted "5 histories"
 }
 
 long_mishaps() {
@@ -202,13 +210,15 @@ long_static() {
 
 # Without a registry, the base of an image is Debian with the interpreter of the tests.
 stand_in() { # IMAGE INTERPRETER_PREFIX
-  printf '%s\n' 'FROM debian:bookworm-slim' 'COPY . /usr/local' 'ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt' |
-    docker build --quiet --tag "$1" --file - "$2"
+  local context=$work/stand-in authorities=/etc/ssl/certs/ca-certificates.crt
+  rm -rf "$context" && mkdir "$context" && cp -a "$2" "$context/prefix" && cp "$authorities" "$context/authorities" || return 1
+  printf '%s\n' 'FROM debian:bookworm-slim' 'COPY prefix /usr/local' "COPY authorities $authorities" \
+    "ENV SSL_CERT_FILE=$authorities PIP_CERT=$authorities" | docker build --quiet --tag "$1" --file - "$context"
 }
 
 long_images() {
   local -x PYTHON_IMAGE='' NODE_IMAGE=''
-  lacks docker images && return
+  docker version >/dev/null 2>&1 || { echo "images: no Docker engine is running" >>"$SKIPPED_TESTS" && return; }
   if ! docker pull --quiet node:24-bookworm-slim; then
     lacks "${NEWEST_PYTHON:-NEWEST_PYTHON}" images || lacks "${NEW_NODE:-NEW_NODE}/node" images && return
     PYTHON_IMAGE=outrigger-stand-in:python NODE_IMAGE=outrigger-stand-in:node
@@ -228,7 +238,7 @@ long_dockerfile() {
 }
 
 long_soak() {
-  may_skip soak env BIN="$bin" scripts/scenarios/soak.sh 10 "$seed" && counted "10 minutes of faults"
+  may_skip soak with_faults_that_apply scripts/scenarios/soak.sh 10 "$seed" && counted "10 minutes of faults"
 }
 
 long_chart() {

@@ -14,6 +14,7 @@ from __future__ import annotations
 import datetime
 import hashlib
 import math
+import random
 import re
 import subprocess
 import sys
@@ -129,9 +130,11 @@ def print_oldest() -> None:
     def freshness(row: Row) -> tuple[bool, str, bool]:
         return row.release == release, row.date, row.code == code
 
-    for stage in stages():
-        if stage not in rows:
-            print(stage, 0)
+    # In a fixed order, a stage that always fails here would take the time of all others.
+    lacking = [stage for stage in stages() if stage not in rows]
+    random.shuffle(lacking)
+    for stage in lacking:
+        print(stage, 0)
     for row in sorted(rows.values(), key=freshness):
         if row.stage in stages():
             print(row.stage, row.minutes)
