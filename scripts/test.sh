@@ -70,7 +70,7 @@ else
   seed=1
   export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
   # With these numbers, the simulations still meet each kind of fault.
-  export SEEDS=${SEEDS:-50} DAMAGE_IMAGES=${DAMAGE_IMAGES:-20000} DAMAGE_FLIPS=${DAMAGE_FLIPS:-20000}
+  export SEEDS=${SEEDS:-50} DAMAGE_IMAGES=${DAMAGE_IMAGES:-40000} DAMAGE_FLIPS=${DAMAGE_FLIPS:-20000}
 fi
 
 work=$(mktemp -d)
