@@ -318,7 +318,6 @@ scenarios_of_authors() {
   stage packages packages
   stage readme readme
   stage workflows scenario workflows 300 15 --upgrades 1
-  stage previous-build built_release "$previous_release"
   stage previous-release scenario releases "$previous_release"
 }
 
@@ -332,11 +331,14 @@ every_test() {
   wait_for preparations
   meanwhile examples
   stage tests tests
-  wait_for examples
 }
 
 short_scenarios() {
+  # The examples end last, and use only one core.
+  stage previous-build built_release "$previous_release"
   meanwhile computations
+  wait_for examples
+
   # It fails if too little happens, so only work without priority runs beside it.
   stage nemesis env BIN="$bin" scripts/scenarios/nemesis.sh --ci "$seed"
   meanwhile scenarios_of_authors
@@ -387,7 +389,7 @@ if ((${#long[@]} > 0)); then
   long_stages
 else
   every_test
-  [[ -z $all ]] || short_scenarios
+  if [[ -n $all ]]; then short_scenarios; else wait_for examples; fi
 fi
 
 printf '\n'
