@@ -250,7 +250,9 @@ def covering() -> Iterator[Input]:
         yield two_of(f"subclass of a {name}", record(name, fields, {}, is_subclass=True), may_be_refused=True)
         for option, choices in library.options.items():
             for choice in choices[1:]:
-                yield two_of(f"{name} with {option}={choice!r:.40}", record(name, fields, {option: choice}))
+                # What the package notes about the time must not get in the way of what it notes about the option.
+                for own in fields, fields | {"c": folded}:
+                    yield two_of(f"{name} of {[*own]} with {option}={choice!r:.40}", record(name, own, {option: choice}))
 
 
 class Draw:

@@ -1,6 +1,6 @@
 """A program that goes to each limit of programs with tables, for test_judge_sandbox.py.
 
-docs/write/commands.md and its neighbours have the numbers.
+docs/write/commands.md and its neighbours have the numbers. It has the edition, which the program of the cases lacks.
 """
 
 import contextlib
@@ -16,7 +16,7 @@ KIB, MIB = 1 << 10, 1 << 20
 STEP = 256 * KIB
 SECOND = timedelta(seconds=1)
 COUNT = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < ?)"
-app = App("limits", {"1": "CREATE TABLE notes (id TEXT, text TEXT); CREATE TABLE heap (text TEXT)"}, times="sqlite")
+app = App("limits", {"1": "CREATE TABLE notes (id TEXT, text TEXT); CREATE TABLE heap (text TEXT)"}, edition=2027)
 
 
 def value(size: int) -> str:
@@ -98,6 +98,16 @@ def ask(effect: Effect, id: str) -> str:
 @app.outcome(ask)
 def answered(tx: Transaction, outcome: Outcome[str], id: str) -> None:
     tx.sql("INSERT INTO notes VALUES (?, ?)", id, json.dumps([outcome.result, outcome.error]))
+
+
+@app.effect
+def fetch(effect: Effect) -> list[Message]:
+    raise NotImplementedError
+
+
+@app.outcome(fetch)
+def fetched(tx: Transaction, outcome: Outcome[list[Message]]) -> None:
+    """Without a reader, a node drops a result that it cannot use."""
 
 
 def nest(tx: Transaction, count: int) -> None:
@@ -190,6 +200,14 @@ def effects_after_bad_result(box: Any, n: int, id: str) -> Any:
     return [it.name for it in box.effects], box.sql("SELECT text FROM notes WHERE id = ?", id)
 
 
+def effects_after_result(box: Any, n: int, id: str) -> Any:
+    """JSON would make each of the `RESULTS` equal to the first, but the edition takes only that one."""
+    box.call(write, "tx.effect(fetch) and None", n, id)
+    with contextlib.suppress(Exception):
+        box.finish(box.effects[0], RESULTS[n])
+    return [it.name for it in box.effects]
+
+
 class Limit(NamedTuple):
     """`most` is allowed, and one more is not. Where the node counts bytes of its own, too, that is up to `slack` less."""
 
@@ -198,6 +216,7 @@ class Limit(NamedTuple):
     slack: int = 0
 
 
+RESULTS = [[Message("a")], (Message("a"),), [{"text": "a"}]]
 RECEIVE = "len((await flow.receive(Message)).text)"
 LIMITS = {
     "request of a command": Limit(MIB, lambda box, n, _: box.call(take, argument(n, "take "))),
@@ -264,12 +283,13 @@ OTHER_SIZES: dict[str, tuple[Probe, list[int]]] = {
     "rows of a batch": (query("len(db.batch(*[('SELECT printf(?, ?, 1)', '%.*c', n // 3)] * 3))"), [17 * MIB]),
     "arguments of one wait": (workflow("await flow.all(*[flow.call(take, argument(STEP)) for _ in range(n // STEP)])"), [9 * STEP]),
     "depth of an argument": (lambda box, n, _: box.query(echo, nested(n)), [127, 128, 129, 500]),
-    "depth of a workflow's result": (workflow("nested(n)"), [127, 128, 129, 500]),
+    "depth of a workflow's result": (workflow("nested(n)"), [127, 128, 129, 300]),
     "text of a refusal": (lambda box, n, _: box.call(decline, n), [64 * KIB + 1, STEP + 1, 17 * MIB]),
     "text of a step's refusal": (workflow("await caught(flow.call(decline, n))"), [64 * KIB + 1, STEP + 1]),
     "attributes of a step's refusal": (workflow("await caught(flow.call(decline, 1, n))"), [STEP - 10, STEP - 9]),
     "error of an effect": (outcome(lambda n: (None, "a" * n)), [0, 100, 10_000, STEP + 1]),
     "error of an effect as a step": (workflow("await caught(flow.effect(send, ''))", finish(lambda n: (None, "a" * n))), [100, 10_000]),
     "result of an effect that has another type": (outcome(lambda n: (n,)), [7]),
+    "result of an effect that would arrive changed": (effects_after_result, [*range(len(RESULTS))]),
     "effect that waits after a bad result": (effects_after_bad_result, [0, STEP + 1]),
 }

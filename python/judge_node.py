@@ -8,6 +8,7 @@ import contextlib
 import functools
 import importlib
 import json
+import pickle
 import subprocess
 import sys
 import time
@@ -41,7 +42,7 @@ def serve(module: str, name: str, words: str) -> None:
             Path(words, f"{effect.id}.began").touch()
             while not (file := Path(words, effect.id)).exists():
                 time.sleep(0.02)
-            result, error = json.loads(file.read_text())
+            result, error = pickle.loads(file.read_bytes())
             if error is not None:
                 raise Refused(error)
             return result
@@ -193,7 +194,7 @@ class Node:
         self._settle()
 
     def _end_effect(self, effect: Effect, result: object, error: str | None) -> None:
-        (word := self._folder / "word").write_text(json.dumps([result, error]))
+        (word := self._folder / "word").write_bytes(pickle.dumps([result, error]))  # It keeps the classes.
         word.rename(self._folder / "words" / effect.id)
 
     def _write_program(self, name: str) -> Path:

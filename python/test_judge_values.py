@@ -43,21 +43,24 @@ class Verdict(NamedTuple):
     came: Any  # The values that have arrived, or the error.
 
 
-def facts(value: Any) -> Any:
+def facts(value: Any, with_set_fields: bool = False) -> Any:
     """Returns all that a program can tell about a value. It shares no code with the package."""
+    def of(part: Any) -> Any:
+        return facts(part, with_set_fields)
+
     if isinstance(value, (datetime, time)):
         zone = getattr(value.tzinfo, "key", None) or (value.tzname() == "CET")
         return type(value), value.isoformat(), value.fold, zone
     if hasattr(value, "get_secret_value"):
-        inner = facts(value.get_secret_value())
+        inner = of(value.get_secret_value())
     elif isinstance(value, pydantic.BaseModel):
-        inner = facts([vars(value), value.__pydantic_extra__, value.__pydantic_private__])
+        inner = of([vars(value), value.__pydantic_extra__, value.__pydantic_private__, with_set_fields and value.model_fields_set])
     elif dataclasses.is_dataclass(value) or isinstance(value, msgspec.Struct):
-        inner = [facts(getattr(value, it)) for it in getattr(value, "__struct_fields__", None) or vars(value)]
+        inner = [of(getattr(value, it)) for it in getattr(value, "__struct_fields__", None) or vars(value)]
     elif isinstance(value, (dict, set, frozenset)):
-        inner = sorted(map(facts, value.items() if isinstance(value, dict) else value), key=repr)
+        inner = sorted(map(of, value.items() if isinstance(value, dict) else value), key=repr)
     else:
-        inner = [*map(facts, value)] if isinstance(value, (list, tuple)) else repr(value)
+        inner = [*map(of, value)] if isinstance(value, (list, tuple)) else repr(value)
     return type(value), inner
 
 
@@ -68,6 +71,7 @@ class Trial:
         self.kind, self.values = given.kind, given.values
         self.sent = self.default = given.values[0]
         self.came = list[Any]()
+        self.has_edition = edition is not None
         self.app = App("judge", {"1": "CREATE TABLE t (v TEXT)"}, **{"edition": edition} if edition else {"times": "sqlite"})
         self.message = self.kind if self.kind is type(self.sent) and hasattr(self.kind, "__pydantic_fields__") else (
             dataclasses.make_dataclass("Message", [("value", self.kind)]))
@@ -194,7 +198,8 @@ class Trial:
     def judge(self, box: Sandbox, way: str, value: Any) -> Verdict:
         self.came.clear()
         self.sent = value
-        right = facts(value)
+        keeps_set_fields = self.has_edition and way != "column"
+        right = facts(value, keeps_set_fields)
 
         try:
             self.send(box, way)
@@ -208,7 +213,7 @@ class Trial:
             self.receive(box, way)
         except Exception as error:  # noqa: BLE001
             return Verdict("different", error)
-        is_equal = self.came and all(facts(it) == right for it in self.came)
+        is_equal = self.came and all(facts(it, keeps_set_fields) == right for it in self.came)
         return Verdict("equal" if is_equal else "different", [*self.came])
 
 
