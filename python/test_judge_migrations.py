@@ -103,6 +103,8 @@ def is_kept(database: sa.Engine, conversion: Conversion, before: Any, after: Any
     if old in NUMBERS and new in NUMBERS:
         return exactly(before) == exactly(after)
     if old in STRINGS and new in NUMBERS and new != "bool":  # PostgreSQL would round.
+        if re.match(r"-?0\d", before):  # A postal code, for example.
+            return False
         return Decimal(before) == exactly(after) == exactly(in_postgres(database, old, new, before))
     is_cut = (old, new) == ("datetime", "date") and before.time() != time()
     return not is_cut and after == in_postgres(database, old, new, before)

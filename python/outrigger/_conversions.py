@@ -28,7 +28,7 @@ _KINDS = {
     "text": "(?!DATE|TIME).*(CHAR|CLOB|TEXT).*",
     "float": ".*(REAL|FLOA|DOUB).*",
 }
-_NUMBER = r"'^-?[0-9]+(\.[0-9]+)?$'"
+_NUMBER = r"'^-?(0|[1-9][0-9]*)(\.[0-9]+)?$'"  # Zeros at the beginning would be lost.
 _DAY = "[0-9]{4}-[0-9]{2}-[0-9]{2}"
 _CLOCK = r"([01][0-9]|2[0-3]):[0-5][0-9](:[0-5][0-9](\.[0-9]{1,6})?)?"
 
