@@ -88,6 +88,7 @@ VALUES: dict[str, list[Any]] = {
     "Text": ["tea", "pot", "9", "10", "1.0", "1", "", *WORDS],
     "Pattern": PATTERNS,
     "Float": [1.19, 0.5, -2.0, 1.5, 2.5, -0.5, -3.5, 2.7, -2.7],
+    "Rate": [*map(Decimal, "0 1 0.0050 -0.0050 0.0049 2.4951 -2.5 0.1 99.9999".split())],  # noqa: SIM905
     "Boolean": [True, False],
     "JSON": [
         {"text": "tea", "count": 3, "price": 9.99, "is": True, "list": [1, {"a": "é"}]},
@@ -98,7 +99,11 @@ VALUES: dict[str, list[Any]] = {
     ],
 }
 # These can be operands, but the dialect promises nothing for a result of such a type.
-OPERAND_TYPES: dict[str, Any] = {"Float": sa.Double(), "Pattern": sa.Text()}
+OPERAND_TYPES: dict[str, Any] = {
+    "Float": sa.Double(),
+    "Pattern": sa.Text(),
+    "Rate": sa.Numeric(40, 4),
+}
 COLUMNS_OF_TYPE = (1, 2, 3)
 METADATA = sa.MetaData()
 ROWS = sa.Table(
@@ -118,7 +123,9 @@ ORDERED = ["Numeric", "DateTime", "Zoned", "Date", "Time", "Interval"]
 # PostgreSQL converts a value to the type of the column in which it is stored.
 ALSO_STORED_AS = {
     "Integer": ["Numeric"],
-    "Numeric": ["Integer"],
+    "Numeric": ["Integer", "Rate"],
+    "Rate": ["Numeric", "Integer"],
+    "Float": ["Integer"],
     "Date": ["Zoned", "DateTime"],
     "DateTime": ["Date", "Time", "Text"],
     "Zoned": ["Date"],
@@ -216,11 +223,16 @@ def _like(name: str, **options: Any) -> list[Row]:
 
 _LIKES = [it + name for it in ("", "i") for name in ("like", "contains", "startswith", "endswith")]
 _ROUNDINGS = ["abs", "floor", "ceil", "ceiling"]
-_PAIRS = [["Numeric", "Numeric"], ["Numeric", "Integer"], ["Integer", "Numeric"]]
+_PAIRS = [
+    ["Numeric", "Numeric"],
+    ["Numeric", "Rate"],
+    ["Numeric", "Integer"],
+    ["Integer", "Numeric"],
+]
 _UNPRINTED = ["Numeric", "Date", "Interval"]
 _GROUPS: dict[str, list[Row]] = {
     "Numeric": [
-        *_of_each_type("Numeric", "Integer"),
+        *_of_each_type("Numeric", "Integer", "Rate"),
         *(("+", "Numeric", it, operator.add) for it in _PAIRS),
         *(("-", "Numeric", it, operator.sub) for it in _PAIRS),
         *(("*", "Numeric", it, operator.mul) for it in _PAIRS),
@@ -235,6 +247,7 @@ _GROUPS: dict[str, list[Row]] = {
         ("cast", "Numeric", ["Numeric"], lambda a: sa.cast(a, sa.Numeric(60))),
         ("cast", "Integer", ["Numeric"], lambda a: sa.cast(a, sa.BigInteger)),
         ("cast", "Integer", ["Float"], lambda a: sa.cast(a, sa.Integer)),
+        ("cast", "Numeric", ["Rate"], lambda a: sa.cast(a, TYPES["Numeric"])),
         ("sign", "Integer", ["Numeric"], func.sign),
     ],
     "DateTime": [*_of_each_type("DateTime", "Date"), *_of_times("DateTime")],
@@ -302,6 +315,7 @@ _GROUPS: dict[str, list[Row]] = {
         ("[]", "Part", ["JSON"], lambda a: a["list", 1]),
         ("is null", "Boolean", ["JSON"], lambda a: a["text"].is_(None)),
         ("as_string", "Text", ["JSON"], lambda a: a["text"].as_string()),
+        ("as_string", "Text", ["JSON"], lambda a: a["count"].as_string()),
         ("as_string", "Text", ["JSON"], lambda a: a["is"].as_string()),
         ("as_string", "Text", ["JSON"], lambda a: a["price"].as_string()),
         ("as_integer", "Integer", ["JSON"], lambda a: a["count"].as_integer()),
@@ -435,6 +449,9 @@ def reads(it: Any, kind: str, value: Any, is_cte: bool) -> dict[str, Callable[[]
         found |= _totals(name, it, value)
     if kind == "Numeric":  # A mean is a quotient, so it takes a plain value.
         found["avg"] = lambda: select(func.avg(other), func.avg(other) > 1).where(it > 0)
+    if kind == "Integer":
+        mean = sa.cast(func.avg(other), sa.Integer)
+        found["avg"] = lambda: select(mean).group_by(GROUP).order_by(func.min(ID))
     return found
 
 
@@ -444,6 +461,8 @@ def _totals(name: str, it: Any, value: Any) -> dict[str, Callable[[], Any]]:
     window = total.filter(ID != 2).over(order_by=ID, rows=(-2, -1))
     return {
         name: lambda: groups.add_columns(total).order_by(FIRST),
+        f"{name} of no row": lambda: select(total).where(ID < 0),
+        f"{name} with DISTINCT": lambda: select(getattr(func, name)(it.distinct())).where(ID >= 0),
         f"{name} in HAVING": lambda: groups.having(total >= value).order_by(total, FIRST),
         f"{name} with OVER": lambda: select(window).order_by(ID),
     }
@@ -589,6 +608,13 @@ _COMPUTED: dict[str, Callable[[Any], Any]] = {
 }
 
 
+def _stored_as(it: Any, kind: str, target: str) -> Iterator[Input]:
+    # The largest amount is too large for an integer of PostgreSQL.
+    stored = sa.case((it < 10**9, it)) if (kind, target) == ("Numeric", "Integer") else it
+    for place, write in writes(stored, target, VALUES[target][1]).items():
+        yield Input({(kind, "any"), ("place", place)}, write)
+
+
 def covering_places() -> Iterator[Input]:
     """Gives an expression of each type in each place. They need only the rows with each value."""
     is_cte = itertools.cycle([False, True])
@@ -602,10 +628,12 @@ def covering_places() -> Iterator[Input]:
         for place, read in reads(it, kind, VALUES[kind][1], next(is_cte)).items():
             yield _reading({(kind, "any"), ("place", place)}, read())
         for target in [kind, *ALSO_STORED_AS.get(kind, [])]:
-            # The largest amount is too large for an integer of PostgreSQL.
-            stored = sa.case((it < 10**9, it)) if target == "Integer" else it
-            for place, write in writes(stored, target, VALUES[target][1]).items():
-                yield Input({(kind, "any"), ("place", place)}, write)
+            yield from _stored_as(it, kind, target)
+
+    # The dialect knows the type of a plain column, and may take a shortcut for it.
+    for kind, targets in ALSO_STORED_AS.items():
+        for target in targets:
+            yield from _stored_as(column_of(kind, 2), kind, target)
 
     a, b, _ = _STORED
     amounts = [a, _computed("sub", a, _number(Decimal("0.10")))]

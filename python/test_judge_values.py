@@ -282,6 +282,58 @@ def test_value_arrives_equal_or_is_refused_where_it_is_sent() -> None:
         assert drawn_counts["equal"] >= 0.6 * drawn_counts.total(), drawn_counts
 
 
+RECORDS_WITH_DEFAULT: dict[str, Callable[[int], Any]] = {
+    "dataclass": lambda default: dataclasses.make_dataclass("Record", [("count", int, default)]),
+    "struct": lambda default: msgspec.defstruct("Record", [("count", int, default)]),
+    "model": lambda default: pydantic.create_model("Record", count=(int, default))}
+
+
+def with_default(record: str, default: int, came: list[Any]) -> tuple[App, Any]:
+    """Returns a version of a program, and its command that leaves a value of each way waiting."""
+    app = App("defaults", {}, edition=2027)
+    kind = RECORDS_WITH_DEFAULT[record](default)
+
+    @app.timer
+    def take(tx: Any, value: kind, count: int = default) -> None:
+        came.append([count, value.count])
+
+    @app.effect
+    def post(effect: Any, value: kind, count: int = default) -> None: ...
+
+    @app.workflow
+    async def waits(flow: Any, value: kind, count: int = default) -> None:
+        await flow.effect(post, value)
+        await flow.call(take, value, count)
+
+    @app.workflow
+    async def parent(flow: Any, value: kind) -> None:
+        await flow.child(waits, value)
+
+    @app.command
+    def send(tx: Any) -> None:
+        value = kind()
+        tx.after(DAY, take, value)
+        tx.effect(post, value)
+        tx.start(waits, value)
+        tx.start(parent, value)
+
+    return app, send
+
+
+@pytest.mark.parametrize("record", RECORDS_WITH_DEFAULT)
+def test_stored_value_keeps_the_defaults_of_the_version_that_has_sent_it(record: str) -> None:
+    came = list[Any]()
+    first, send = with_default(record, 1, came)
+    with Sandbox(first) as box:
+        box.call(send)
+        box.upgrade(with_default(record, 2, came)[0])
+        for effect in box.effects:
+            came.append([effect["count"], effect["value"].count])
+            box.finish(effect)
+        box.advance(DAY)
+    assert came == [[1, 1]] * 6
+
+
 @pytest.mark.filterwarnings("ignore")
 @naming_the_seed()
 def test_level_13_takes_what_level_12_took_and_keeps_the_bytes_of_what_arrived_equal() -> None:
