@@ -442,6 +442,7 @@ def reads(it: Any, kind: str, value: Any, is_cte: bool) -> dict[str, Callable[[]
         "IN": lambda: select(ID).where(other.in_(select(inner.c.it))).order_by(ID),
         "scalar subquery": scalar,
         "nth_value": lambda: neighbour("nth_value", 2),
+        "lag with a default": lambda: neighbour("lag", 1, other),
     }
     for name in "lag", "lead", "first_value", "last_value":
         found[name] = functools.partial(neighbour, name)
@@ -490,6 +491,7 @@ def writes(it: Any, kind: str, value: Any) -> dict[str, Callable[[Any], list[Any
 
     return {
         "UPDATE": lambda _: [ROWS.update().values({column.name: it}), read],
+        "UPDATE with a value": lambda _: [ROWS.update().values({column.name: value}), read],
         "INSERT": insert,
         "INSERT SELECT": copy,
         "ON CONFLICT": upsert,
@@ -574,13 +576,21 @@ def _columns_for(kinds: list[str]) -> list[Any]:
     return [column_of(kind, 1 + kinds[:at].count(kind)) for at, kind in enumerate(kinds)]
 
 
+def _comparisons(result: Any, kind: str) -> list[Any]:
+    """A reader takes several spellings of a value, but a comparison with a column takes only one."""
+    if kind not in TYPES or kind in ("Boolean", "JSON"):
+        return []
+    return [result == column_of(kind, 1), result < column_of(kind, 3)]
+
+
 def covering_operators() -> Iterator[Input]:
     """Gives each operator on columns, and with a parameter in the place of each operand."""
     values = {kind: itertools.cycle(VALUES[kind]) for kind in VALUES}
     for it in OPERATORS:
         names = {(it.group, it.name)}
         columns = _columns_for(it.operands)
-        yield _reading(names, select(ID, it.build(*columns)).order_by(ID))
+        result = it.build(*columns)
+        yield _reading(names, select(ID, result, *_comparisons(result, it.result)).order_by(ID))
 
         mixed = [
             it.build(*columns[:at], sa.literal(next(values[kind])), *columns[at + 1 :])

@@ -247,6 +247,8 @@ def covering() -> Iterator[Input]:
     for name, library in RECORDS.items():
         yield two_of(name, record(name, fields, {}), fits_a_column=True)
         yield two_of(f"{name} with a time", record(name, fields | {"c": folded}, {}), takes_each_way=True)
+        if "private" in library.options:
+            yield two_of("private object", record(name, fields, {"private": Text("a")}), may_be_refused=True)
         yield two_of(f"subclass of a {name}", record(name, fields, {}, is_subclass=True), may_be_refused=True)
         for option, choices in library.options.items():
             for choice in choices[1:]:

@@ -7,8 +7,10 @@ import contextlib
 import json
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
 from typing import Any, NamedTuple
+from uuid import UUID
 
 from outrigger import App, Effect, Flow, Outcome, Reader, Refused, Transaction
 
@@ -201,7 +203,7 @@ def effects_after_bad_result(box: Any, n: int, id: str) -> Any:
 
 
 def effects_after_result(box: Any, n: int, id: str) -> Any:
-    """JSON would make each of the `RESULTS` equal to the first, but the edition takes only that one."""
+    """The edition takes only the first two `RESULTS`, although JSON would make the last two equal to the first."""
     box.call(write, "tx.effect(fetch) and None", n, id)
     with contextlib.suppress(Exception):
         box.finish(box.effects[0], RESULTS[n])
@@ -216,7 +218,9 @@ class Limit(NamedTuple):
     slack: int = 0
 
 
-RESULTS = [[Message("a")], (Message("a"),), [{"text": "a"}]]
+RESULTS = [[Message("a")], [], None, (Message("a"),), [{"text": "a"}]]
+PARAMETERS = [None, True, -1, 0.5, "é", b"\0", Decimal("1.10"), UUID(int=7), date(2026, 3, 1), Message("a"),
+              datetime(2026, 3, 1, 9, tzinfo=timezone.utc), datetime(2026, 3, 1, 9, 0, 0, 250, timezone(timedelta(hours=2)))]
 RECEIVE = "len((await flow.receive(Message)).text)"
 LIMITS = {
     "request of a command": Limit(MIB, lambda box, n, _: box.call(take, argument(n, "take "))),

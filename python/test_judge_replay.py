@@ -213,8 +213,14 @@ def storing(shape: str, lacking: str | None) -> tuple[App, Any]:
     @app.effect
     def fetch(effect: Effect) -> at.effect.kind: ...
 
-    @app.effect
-    def post(effect: Effect, value: at.open_effect.kind) -> None: ...
+    if lacking == "default":
+
+        @app.effect
+        def post(effect: Effect, value: at.open_effect.kind) -> None: ...
+    else:
+
+        @app.effect
+        def post(effect: Effect, value: at.open_effect.kind, note: str = "stored") -> None: ...
 
     @app.workflow
     async def child(flow: Flow) -> at.child.kind:
@@ -251,7 +257,7 @@ def test_upgrade_takes_no_version_that_drops_a_stored_field(shape: str) -> None:
     with Sandbox(app) as box:
         begin(box)
         taken = []
-        for place in [*PLACES, None]:
+        for place in [*PLACES, "default", None]:
             with contextlib.suppress(RuntimeError):
                 box.upgrade(storing(shape, place)[0])
                 taken.append(place)

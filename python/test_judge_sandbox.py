@@ -21,7 +21,7 @@ from typing import Any
 import judge_limits
 import pytest
 import test_cases
-from judge_limits import LIMITS, MIB, OTHER_SIZES, Limit, Probe
+from judge_limits import LIMITS, MIB, OTHER_SIZES, PARAMETERS, Limit, Probe
 from judge_node import Node, WorkFailed
 from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 from test_cases import CASES, take
@@ -242,6 +242,15 @@ def test_limits_hold_as_on_a_node(verdicts: Verdicts, tmp_path: Path) -> None:
             at, past = (judge(name, limit.probe, n) for n in sides)
             if isinstance(at, Exception) or not isinstance(past, Exception):  # Then the judge has seen only one side.
                 verdicts.faults.append(f"{name}: the node's limit is not in {sides}\n  at:   {brief(at)}\n  past: {brief(past)}")
+
+        # A test must find the rows of its program, and the program those of its test.
+        with Sandbox(judge_limits.app) as box:
+            for at, value in enumerate(PARAMETERS):
+                right = json.dumps(node.query(judge_limits.read, "db.sql('SELECT quote(?)', PARAMETERS[n])", at, ""))
+                verdicts.compare(f"sql with {value!r}", right, json.dumps(box.sql("SELECT quote(?)", value)))
+                connection = box.connect()
+                verdicts.compare(f"connect with {value!r}", right, json.dumps(connection.execute("SELECT quote(?)", [value]).fetchall()))
+                connection.rollback()
 
         for name, (probe, sizes) in OTHER_SIZES.items():
             for n in sizes:

@@ -282,6 +282,34 @@ def test_value_arrives_equal_or_is_refused_where_it_is_sent() -> None:
         assert drawn_counts["equal"] >= 0.6 * drawn_counts.total(), drawn_counts
 
 
+class Rejected(Refused):
+    pass
+
+
+@pytest.mark.parametrize("args", [(), ("no",), (7,), ("no", 7), (DAY, [b"a", None])])
+def test_refusal_arrives_with_its_arguments_and_its_text(args: tuple[Any, ...]) -> None:
+    app, came = App("refusals", {}, edition=2027), list[Any]()
+
+    @app.timer
+    def reject(tx: Any) -> None:
+        raise Rejected(*args)
+
+    @app.workflow
+    async def asks(flow: Any) -> None:
+        try:
+            await flow.call(reject)
+        except Rejected as error:
+            came.append((error.args, str(error)))
+
+    @app.command
+    def start(tx: Any) -> None:
+        tx.start(asks)
+
+    with Sandbox(app) as box:
+        box.call(start)
+    assert came == [(args, str(Rejected(*args)))]
+
+
 RECORDS_WITH_DEFAULT: dict[str, Callable[[int], Any]] = {
     "dataclass": lambda default: dataclasses.make_dataclass("Record", [("count", int, default)]),
     "struct": lambda default: msgspec.defstruct("Record", [("count", int, default)]),
