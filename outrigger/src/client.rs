@@ -14,6 +14,9 @@ use raft_client::{DEFAULT_ENDPOINT, KeyFile};
 use crate::commands::eprint_line;
 use crate::control::{self, ControlError};
 
+/// The client reads its nodes from this file, if nothing else names them.
+const DEFAULT_FILE: &str = "data/endpoints";
+
 /// Adds the addresses and the key of the cluster that runs on this machine, unless the user named
 /// nodes or credentials. `--data` has priority over the environment.
 pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, ControlError> {
@@ -28,13 +31,11 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
     if command == "log" && is_given("archive") {
         return Ok(arguments);
     }
-    let is_set = |variable| environment::value(variable).is_some();
     let has_credentials = is_given("key_file") || is_given("token");
-    let names_nodes = is_set("OUTRIGGER_ENDPOINTS") || is_set("OUTRIGGER_ENDPOINTS_FILE");
     let has_endpoints = is_given("endpoints")
         || is_given("endpoints_file")
         || command == "health" && is_given("endpoint");
-    if has_endpoints || data.is_none() && (has_credentials || names_nodes) {
+    if has_endpoints || data.is_none() && (has_credentials || environment_names_nodes()) {
         return Ok(arguments);
     }
     let found = match control::find(data.as_deref()) {
@@ -51,7 +52,7 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
         Err(_) if makes_token || TcpStream::connect(DEFAULT_ENDPOINT).is_ok() => {
             return Ok(arguments);
         }
-        Err(ControlError::Hidden(_)) if Path::new("data/endpoints").exists() => {
+        Err(ControlError::Hidden(_)) if Path::new(DEFAULT_FILE).exists() => {
             return Ok(arguments);
         }
         Err(ControlError::Hidden(names)) => return Err(ControlError::HiddenFromClient(names)),
@@ -83,6 +84,49 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
     }
     arguments.splice(1..1, cluster);
     Ok(arguments)
+}
+
+/// For the name `raft-client`: if the node at the default endpoint is down, adds the other nodes of its cluster.
+/// It adds no key, and never chooses another cluster, so a command that works without it does the same with it.
+pub(crate) fn with_other_nodes(arguments: &[OsString]) -> Vec<OsString> {
+    let mut arguments = arguments.to_vec();
+    if !goes_to_default_endpoint(&arguments) || TcpStream::connect(DEFAULT_ENDPOINT).is_ok() {
+        return arguments;
+    }
+    let Ok(found) = control::find(None) else { return arguments };
+
+    let nodes = found.description.nodes.iter();
+    let endpoints: Vec<_> = nodes.map(|node| node.endpoint().to_string()).collect();
+    if endpoints.iter().any(|endpoint| endpoint == DEFAULT_ENDPOINT) {
+        arguments.splice(1..1, ["--endpoints".into(), endpoints.join(",").into()]);
+    }
+    arguments
+}
+
+fn goes_to_default_endpoint(arguments: &[OsString]) -> bool {
+    let Ok(given) = matches(arguments) else { return false };
+    let Some((command, given)) = given.subcommand() else { return false };
+    let is_given = |id| given.value_source(id) == Some(ValueSource::CommandLine);
+
+    // `health` asks about that very node, and the other two need none.
+    let needs_cluster = match command {
+        "health" | "token" => false,
+        "log" => !is_given("archive"),
+        _ => true,
+    };
+    let has_endpoints = is_given("endpoints") || is_given("endpoints_file");
+    needs_cluster
+        && !has_endpoints
+        && !environment_names_nodes()
+        && !Path::new(DEFAULT_FILE).exists()
+}
+
+fn environment_names_nodes() -> bool {
+    is_set("OUTRIGGER_ENDPOINTS") || is_set("OUTRIGGER_ENDPOINTS_FILE")
+}
+
+fn is_set(variable: &str) -> bool {
+    environment::value(variable).is_some()
 }
 
 /// Returns the token of the environment, if it has a name and is of the cluster with this key. Its limits and its name

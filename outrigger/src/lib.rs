@@ -94,7 +94,8 @@ pub fn main() -> ExitCode {
         Some("raft") => raft::main(),
         Some("member") => member::main(),
         Some("state-machine") => state_machine::main(),
-        Some("raft-client" | LOCK_KEEPER) => raft_client::command::main(&arguments),
+        Some("raft-client") => raft_client::command::main(&client::with_other_nodes(&arguments)),
+        Some(LOCK_KEEPER) => raft_client::command::main(&arguments),
         Some(sweeper::NAME) => sweeper::main(),
         _ => cli::main(&arguments),
     }

@@ -44,6 +44,10 @@ class Line(NamedTuple):
     comment: str
 
 
+# A user combines two blocks. The first node has the default endpoint of `raft-client`.
+AFTERWARDS = Line("outrigger kill 1 && raft-client GET key", "value")
+
+
 def read_lines(text: str) -> list[Line]:
     blocks = BLOCK.findall(text)
     if 2 * len(blocks) != len(re.findall("```|~~~", text)):
@@ -197,7 +201,7 @@ def main() -> None:
         return
 
     with running(given, Path(tempfile.mkdtemp(prefix="readme-"))) as run:
-        follow(run, lines)
+        follow(run, [*lines, AFTERWARDS])
 
 
 if __name__ == "__main__":
