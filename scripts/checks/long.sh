@@ -51,7 +51,7 @@ long_old_data() {
 
 long_releases() {
   local commit
-  for commit in "$previous_release" 3e42bcf2; do
+  for commit in 3e42bcf2 "$previous_release"; do
     # The scenario has a network of its own, in which cargo reaches no registry.
     built_release "$commit" || return 1
     scenario releases "$commit" --clients 8 --waiting 300 --orders 20 --faults 1 --moments 5 || return 1

@@ -71,7 +71,8 @@ def earlier_release(run: Run, commit: str) -> Release | None:
 
     sources = run.root / commit
     sources.mkdir()
-    files = ["git", "-C", str(REPOSITORY), "archive", commit, "python", "examples/shop"]
+    # Up to 0.1.20, a module of the package is a link into the examples.
+    files = ["git", "-C", str(REPOSITORY), "archive", commit, "python", "examples"]
     subprocess.run(["tar", "-x", "-C", sources], input=subprocess.check_output(files), check=True)
     return Release(commit, built.stdout.strip(), sources)
 
