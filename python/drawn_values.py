@@ -235,6 +235,9 @@ def covering() -> Iterator[Input]:
                         fits_a_column=table is LEAVES and kind not in (datetime, time, Decimal),
                         takes_each_way=kind in (datetime, Decimal, bytes, SecretStr))
 
+    # pydantic would make a secret of this value.
+    yield Input("optional secret", pydantic.Secret[datetime] | Literal[None], [None])  # noqa: PYI061
+
     # JSON alone does not keep these times, so the package must find their place in each container.
     folded = _in_order(datetime, [TIMES[1], TIMES[0]])
     number = _in_order(int, [2**63, -1])

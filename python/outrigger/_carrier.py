@@ -158,8 +158,10 @@ def write_result(function: Function, result: Any, rules: Values, is_shown: bool 
         json = function.write_result(result)
         return json, {"result": function.read_result(json)}
 
-    if not rules.is_whole or result is None:
+    if not rules.is_whole:
         return function.write_result(result)
+    if result is None:
+        return _write_none(function)
     carrier = _for_result(function)
     try:
         found = _choose(carrier, {"result": result if rules.is_strict else function.as_result(result)}, rules, as_released)
@@ -172,6 +174,15 @@ def write_result(function: Function, result: Any, rules: Values, is_shown: bool 
         if shown != bytes(found.members["result"]):
             found.notes.shown = msgspec.Raw(shown)
     return _alone(carrier, found)
+
+
+def _write_none(function: Function) -> bytes:
+    """For `Secret[int] | Literal[None]`, pydantic makes a secret of `None`, and writes its mask."""
+    json = function.write_result(None)
+    with contextlib.suppress(*_FAILURES):
+        if json != b"null" and function.read_result(b"null") is None:
+            return b"null"
+    return json
 
 
 def read_result(function: Function, json: bytes, drops_nothing: bool = False) -> Any:
