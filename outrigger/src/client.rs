@@ -108,9 +108,9 @@ fn goes_to_default_endpoint(arguments: &[OsString]) -> bool {
     let Some((command, given)) = given.subcommand() else { return false };
     let is_given = |id| given.value_source(id) == Some(ValueSource::CommandLine);
 
-    // `health` asks about that very node, and the other two need none.
     let needs_cluster = match command {
-        "health" | "token" => false,
+        // `token` needs no node. The others can mean the node that answers, so no other may take its place.
+        "token" | "health" | "status" | "explain" | "campaign" | "leave" | "snapshot" => false,
         "log" => !is_given("archive"),
         _ => true,
     };

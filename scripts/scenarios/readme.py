@@ -45,7 +45,10 @@ class Line(NamedTuple):
 
 
 # A user combines two blocks. The first node has the default endpoint of `raft-client`.
-AFTERWARDS = Line("outrigger kill 1 && raft-client GET key", "value")
+AFTERWARDS = [
+    Line("outrigger kill 1 && raft-client GET key", "value"),
+    Line("! raft-client status --timeout-ms 2000", ""),  # It asks about that very node.
+]
 
 
 def read_lines(text: str) -> list[Line]:
@@ -201,7 +204,7 @@ def main() -> None:
         return
 
     with running(given, Path(tempfile.mkdtemp(prefix="readme-"))) as run:
-        follow(run, [*lines, AFTERWARDS])
+        follow(run, lines + AFTERWARDS)
 
 
 if __name__ == "__main__":
