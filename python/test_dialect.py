@@ -285,10 +285,24 @@ def test_time_before_the_year_1_is_compared_but_not_stored(bills: Bills, days: i
     early = DUE - days * DAY
     assert bills.values(select(ID).where(ID == 1, early < NOON)) == [1]
 
-    copy = sa.insert(Bill).from_select(["due"], select(early))
-    for statement in sa.update(Bill).values(due=func.coalesce(early, DUE)), copy:
+    wrapped = [
+        func.coalesce(early, DUE),
+        sa.cast(early, sa.DateTime),
+        sa.type_coerce(early, sa.DateTime),
+        func.date_trunc("day", early),
+    ]
+    updates = [sa.update(Bill).values(due=value) for value in wrapped]
+    for statement in *updates, sa.insert(Bill).from_select(["due"], select(early)):
         with pytest.raises(sa.exc.OperationalError, match="a time is out of range"):
             bills.run(lambda tx, statement=statement: session(tx).execute(statement))
+
+
+def test_insert_takes_a_computed_time_beside_a_text(bills: Bills) -> None:
+    later = select(sa.text("9"), DUE + DAY).where(ID == 1)
+    bills.run(lambda tx: session(tx).execute(sa.insert(Bill).from_select(["id", "due"], later)))
+
+    [first] = bills.values(select(DUE).where(ID == 1))
+    assert bills.values(select(DUE).where(ID == 9)) == [first + DAY]
 
 
 def test_computed_time_matches_the_text_of_its_index(bills: Bills) -> None:

@@ -17,6 +17,7 @@ import random
 import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
+from datetime import timedelta
 from decimal import Decimal
 from types import SimpleNamespace
 from typing import Any, NamedTuple
@@ -122,8 +123,11 @@ class Databases(NamedTuple):
         except REFUSALS as error:
             return Verdict("refused", str(error)[:300])
         except (ValueError, ArithmeticError) as error:  # Its type cannot read a value.
-            # Python cannot read a year before 1 from PostgreSQL either.
-            is_too_early = re.search(
+            # An Interval is a time since 1970, so reading one below -1,969 years raises an error.
+            has_interval = any(
+                isinstance(it, tuple) and it[0] is timedelta for row in right for it in row
+            )
+            is_too_early = has_interval and re.search(
                 r"isoformat string: '-|year 0 is out|year must be in", str(error)
             )
             return Verdict("refused" if is_too_early else "different", repr(error))

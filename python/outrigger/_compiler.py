@@ -428,10 +428,7 @@ class Compiler(SQLiteCompiler):
         """`values` is a dict or a list of pairs. A key is a column, or the name of an attribute."""
 
         def stored(key: Any, it: Any) -> Any:
-            if isinstance(key, str):
-                entity = statement.table._annotations.get("parententity")
-                key = getattr(entity, "c", {}).get(key, statement.table.c.get(key))
-            return self._times.readable(it, self.stored(it, getattr(key, "type", None)))
+            return self._times.readable(it, self.stored(it, _type_of_column(statement, key)))
 
         if isinstance(values, list):
             return [(key, stored(key, it)) for key, it in values]
@@ -462,14 +459,27 @@ class Compiler(SQLiteCompiler):
             [self._stored_row(copy, row) for row in rows] for rows in copy._multi_values
         )
         if copy.select is not None:
-            given = [*copy.select.selected_columns]
-            values = self._stored_all(copy, [*zip(copy._select_names, given)])
-            if any(new is not old for (_, new), old in zip(values, given)):
-                pairs = [*zip(copy._select_names, copy.select.subquery().c)]
-                # Without a WHERE, SQLite would take an ON CONFLICT for the ON of a join.
-                copy.select = select(*(it for _, it in self._stored_all(copy, pairs)))
-                copy.select = copy.select.where(Sql("1"))
+            copy.select = self._stored_select(copy)
         return super().visit_insert(copy, *more, **kw)
+
+    def _stored_select(self, insert: Any) -> Any:
+        names, given = insert._select_names, [*insert.select._all_selected_columns]
+        if any(isinstance(it, elements.TextClause) for it in given):
+            # A subquery has no column for a text(), so nothing can be put around the values.
+            for name, it in zip(names, given) if len(names) == len(given) else ():
+                if self.stored(it, _type_of_column(insert, name)) is not it:
+                    self.kinds.refuse(
+                        f"SQLite would not convert the value for {name} to the type of that "
+                        "column. In this SELECT, write literal_column() in place of text()"
+                    )
+            return insert.select
+
+        values = self._stored_all(insert, [*zip(names, given)])
+        if all(new is old for (_, new), old in zip(values, given)):
+            return insert.select
+        pairs = [*zip(names, insert.select.subquery().c)]
+        # Without a WHERE, SQLite would take an ON CONFLICT for the ON of a join.
+        return select(*(it for _, it in self._stored_all(insert, pairs))).where(Sql("1"))
 
     def _stored_row(self, statement: Any, row: Any) -> Any:
         pairs = [*row.items()] if isinstance(row, dict) else [*zip(statement.table.c, row)]
@@ -481,6 +491,14 @@ class Compiler(SQLiteCompiler):
             values = [(key, _as_element(it)) for key, it in values]
         copy.update_values_to_set = self._stored_all(self.stack[-1]["selectable"], values)
         return super().visit_on_conflict_do_update(copy, **kw)
+
+
+def _type_of_column(statement: Any, key: Any) -> Any:
+    """`key` is a column, or the name of an attribute."""
+    if isinstance(key, str):
+        entity = statement.table._annotations.get("parententity")
+        key = getattr(entity, "c", {}).get(key, statement.table.c.get(key))
+    return getattr(key, "type", None)
 
 
 def _in_place_of(type_: Any, right: Any) -> Any:

@@ -113,8 +113,13 @@ def _from_microseconds(count: Any) -> Sql:
 
 
 def _is_computed(it: Any) -> bool:
-    is_negated = getattr(it, "operator", None) is operators.neg
-    return bool(operands(it)) or is_negated or any(map(_is_computed, choices(it)))
+    if isinstance(it, (elements.Cast, elements.TypeCoerce)):
+        return _is_computed(it.clause)
+
+    call = Call(it)
+    if operands(it) or getattr(it, "operator", None) is operators.neg or call.name == "sum":
+        return True
+    return any(map(_is_computed, choices(it) or call.arguments))
 
 
 def padded(sql: str) -> str:
