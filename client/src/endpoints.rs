@@ -59,6 +59,14 @@ impl Sources {
         }
     }
 
+    /// Whether no source is set, so that [`DEFAULT_ENDPOINT`] counts.
+    pub(crate) fn are_unset(&self) -> bool {
+        let Self { list, file, environment_list, environment_file, default_file } = self;
+        let has_list = list.is_some() || environment_list.is_some();
+        let has_file = file.is_some() || environment_file.is_some() || default_file.exists();
+        !has_list && !has_file
+    }
+
     /// Returns the endpoints of the first source that is set.
     ///
     /// # Errors

@@ -15,3 +15,8 @@ pub fn main(
 ) -> ExitCode {
     run_with(arguments, read_archive, Some(read_results))
 }
+
+/// Whether the command goes to the default endpoint, and any other node of that cluster could answer it.
+pub fn can_leave_default_node(arguments: &[OsString]) -> bool {
+    crate::command::can_leave_default_node(arguments)
+}

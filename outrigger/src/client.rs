@@ -9,6 +9,7 @@ use clap::parser::ValueSource;
 use protocol::settings::environment;
 use protocol::token::Token;
 use raft_client::command::matches;
+use raft_client::internal::can_leave_default_node;
 use raft_client::{DEFAULT_ENDPOINT, KeyFile};
 
 use crate::commands::eprint_line;
@@ -90,7 +91,7 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
 /// It adds no key, and never chooses another cluster, so a command that works without it does the same with it.
 pub(crate) fn with_other_nodes(arguments: &[OsString]) -> Vec<OsString> {
     let mut arguments = arguments.to_vec();
-    if !goes_to_default_endpoint(&arguments) || TcpStream::connect(DEFAULT_ENDPOINT).is_ok() {
+    if !can_leave_default_node(&arguments) || TcpStream::connect(DEFAULT_ENDPOINT).is_ok() {
         return arguments;
     }
     let Ok(found) = control::find(None) else { return arguments };
@@ -101,24 +102,6 @@ pub(crate) fn with_other_nodes(arguments: &[OsString]) -> Vec<OsString> {
         arguments.splice(1..1, ["--endpoints".into(), endpoints.join(",").into()]);
     }
     arguments
-}
-
-fn goes_to_default_endpoint(arguments: &[OsString]) -> bool {
-    let Ok(given) = matches(arguments) else { return false };
-    let Some((command, given)) = given.subcommand() else { return false };
-    let is_given = |id| given.value_source(id) == Some(ValueSource::CommandLine);
-
-    let needs_cluster = match command {
-        // `token` needs no node. The others can mean the node that answers, so no other may take its place.
-        "token" | "health" | "status" | "explain" | "campaign" | "leave" | "snapshot" => false,
-        "log" => !is_given("archive"),
-        _ => true,
-    };
-    let has_endpoints = is_given("endpoints") || is_given("endpoints_file");
-    needs_cluster
-        && !has_endpoints
-        && !environment_names_nodes()
-        && !Path::new(DEFAULT_FILE).exists()
 }
 
 fn environment_names_nodes() -> bool {

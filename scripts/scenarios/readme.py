@@ -48,6 +48,8 @@ class Line(NamedTuple):
 AFTERWARDS = [
     Line("outrigger kill 1 && raft-client GET key", "value"),
     Line("! raft-client status --timeout-ms 2000", ""),  # It asks about that very node.
+    Line("! raft-client log-filter --timeout-ms 2000", ""),
+    Line("raft-client status --all", ""),
 ]
 
 

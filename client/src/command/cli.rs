@@ -336,6 +336,23 @@ impl Verb {
         )
     }
 
+    /// Whether the command needs a node, and means the same at each node of its cluster.
+    pub(crate) fn suits_any_node(&self) -> bool {
+        if let Self::Log(log) = self {
+            return log.archive.is_none();
+        }
+        let means_the_node_that_answers = matches!(
+            self,
+            Self::Health { .. }
+                | Self::LogFilter { .. }
+                | Self::Status { all: false, check: false }
+                | Self::Campaign { node: None }
+                | Self::Snapshot { node: None }
+                | Self::Leave { node: None, .. }
+        );
+        !means_the_node_that_answers && !matches!(self, Self::Token(_))
+    }
+
     fn is_write(&self) -> bool {
         matches!(self, Self::Submit { .. })
             || matches!(self, Self::Kv(kv) if !kv.command.verb().is_query)

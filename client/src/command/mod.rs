@@ -43,6 +43,7 @@ use std::process::ExitCode;
 use clap::CommandFactory;
 use tracing_subscriber::EnvFilter;
 
+use crate::endpoints::Sources;
 pub use arguments::matches;
 use error::CliError;
 pub use keeper::LOCK_KEEPER;
@@ -112,6 +113,12 @@ pub(crate) fn run_with(
         return finish(log.print_archive(read_archive, archive, format));
     }
     run::run(cli, finish)
+}
+
+/// See [`internal::can_leave_default_node`](crate::internal::can_leave_default_node).
+pub(crate) fn can_leave_default_node(arguments: &[OsString]) -> bool {
+    let Ok(cli::Cli { common, verb }) = arguments::parse(arguments) else { return false };
+    verb.suits_any_node() && Sources::new(common.endpoints, common.endpoints_file).are_unset()
 }
 
 /// Returns the definition of all arguments.
