@@ -305,6 +305,17 @@ def test_insert_takes_a_computed_time_beside_a_text(bills: Bills) -> None:
     assert bills.values(select(DUE).where(ID == 9)) == [first + DAY]
 
 
+def test_choice_between_a_float_and_an_amount_is_a_float_with_the_edition(bills: Bills) -> None:
+    rate = sa.cast(Bill.count, sa.Float)
+    earlier = func.lag(rate, 1, TOTAL).over(order_by=ID)
+
+    for choice in func.coalesce(rate, TOTAL), earlier, func.max(func.coalesce(rate, TOTAL)):
+        [value] = bills.values(select(choice).where(ID == 1))
+        assert (type(value), value) == (float if bills.has_edition else Decimal, 9.5)
+    [amount] = bills.values(select(func.coalesce(TOTAL, rate)).where(ID == 1))
+    assert type(amount) is Decimal
+
+
 def test_computed_time_matches_the_text_of_its_index(bills: Bills) -> None:
     stays = sa.Table(
         "stays", sa.MetaData(), sa.Column("start", sa.DateTime), sa.Column("length", sa.Interval)

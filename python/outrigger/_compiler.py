@@ -344,6 +344,9 @@ class Compiler(SQLiteCompiler):
         is_mistaken = declared in (Kind.INTEGER, Kind.DECIMAL, *TEMPORAL)
         if kind is not declared and (kind is Kind.DECIMAL or is_known or is_mistaken):
             right = types.NullType() if kind is Kind.INTEGER else _RESULT_TYPES.get(kind)
+            is_float = kind is Kind.DECIMAL and any(map(self.kinds.comes_from_float, expressions))
+            if is_float and self.kinds.has_edition:
+                right = types.Numeric(asdecimal=False)
             type_ = type_ if right is None else _in_place_of(type_, right)
         super()._add_to_result_map(keyname, name, objects, type_)
 

@@ -272,6 +272,17 @@ class Kinds:
             return Kind.DECIMAL if is_exact else declared
         return self._of_call(declared, Call(it))
 
+    def comes_from_float(self, it: Any) -> bool:
+        """Whether PostgreSQL has a float here, as for a choice between a float and a decimal."""
+        if (kind := self.of(it)) is not Kind.DECIMAL:
+            # The type of a parameter depends on the driver.
+            return kind is Kind.FLOAT and not is_bind(it)
+
+        call = Call(it)
+        keeps_type = call.name in ("sum", *EXACT_WITH_EDITION)
+        parts = call.arguments[:1] if keeps_type else operands(it) or choices(it)
+        return any(map(self.comes_from_float, parts))
+
     def _of_arithmetic(self, declared: Kind, sign: str, kinds: list[Kind]) -> Kind:
         if TEMPORAL.intersection(kinds):
             return functools.reduce(lambda a, b: OF_TIMES.get((a, sign, b), Kind.UNKNOWN), kinds)
