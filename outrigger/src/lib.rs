@@ -3,60 +3,30 @@
 //! Called as `raft`, `member`, `state-machine` or `raft-client`, for example through a link, it is
 //! that program. The supervisor starts the processes of a node this way.
 //!
-//! | module | content |
-//! |---|---|
-//! | `cli`, `help` | the commands; their groups in `--help` |
-//! | `init` | writes a new project |
-//! | `client` | finds the cluster for the commands of `raft-client` |
-//! | `variables` | finds misspelt environment variables |
-//! | `dev`, `cluster` | a cluster on this machine |
-//! | `node` | a node of a cluster on several machines |
-//! | `deploy` | sets up and changes such nodes through `ssh`; the flag `--remote` |
-//! | `provision` | `new-key` and `copy-self` |
-//! | `supervisor` | starts, restarts and stops the processes of nodes |
-//! | `control` | requests from the other commands to a supervisor |
-//! | `commands` | `kill`, `stop`, `start`, `add`, `logs`, `ps` |
-//! | `save`, `maintenance`, `level` | `save`, `upgrade`, `level` |
-//! | `past`, `scratch` | `as-of`, `bring-back` and `unpack`; a node with a past state from an archive |
-//! | `data` | `import`, `purge`, and `bring-back` for tables |
-//! | `import` | makes a backup from the keys of an etcd |
-//! | `check` | finds programs whose copies differ |
-//! | `readiness` | checks whether a cluster is ready, and why not |
-//! | `sweeper` | removes temporary files, also after a kill |
-//! | `ports`, `logs`, `signals`, `notify` | ports in use; log files; signals; messages to systemd |
+//! The code has eight rooms. A room imports only from the rooms below it, and its `mod.rs` lists its files.
+//!
+//! | room | what a user does | commands |
+//! |---|---|---|
+//! | `cli` | types a command, or reads its help | all |
+//! | `deploy` | brings a project to its hosts, through `ssh` | `deploy`, and the flag `--remote` |
+//! | `nodes` | begins a project, and runs its nodes | `init`, `dev`, `node`, `new-key`, `copy-self` |
+//! | `data` | moves rows in and out, or asks about the past | `import`, `export`, `purge`, `as-of`, `bring-back`, `unpack` |
+//! | `backups` | keeps backups and archives, and restores them | `save`, `import-etcd`, and the flag `--load` |
+//! | `upgrade` | tries and brings in a new version or release | `upgrade`, `check`, `level` |
+//! | `supervisor` | looks after the processes on this machine | `kill`, `stop`, `start`, `add`, `logs`, `ps` |
+//! | `base` | | what all rooms use |
 
-mod check;
+mod backups;
+mod base;
 mod cli;
-mod client;
-mod cluster;
-mod commands;
-mod control;
 mod data;
 mod deploy;
-mod dev;
-mod help;
-mod import;
-mod init;
-mod later_effects;
-mod level;
-mod logs;
-mod maintenance;
-mod node;
-mod notify;
-mod past;
-mod places;
-mod ports;
-mod provision;
-mod readiness;
+mod nodes;
 #[cfg(test)]
 #[path = "../../proof/tests/messages/recorded.rs"]
 mod recorded;
-mod save;
-mod scratch;
-mod signals;
 mod supervisor;
-mod sweeper;
-mod variables;
+mod upgrade;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -64,6 +34,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use raft_client::command::LOCK_KEEPER;
+
+use self::base::{output, sweeper, variables};
+use self::supervisor::client;
 
 /// Runs the program that the first argument names.
 #[doc(hidden)]
@@ -85,10 +58,7 @@ pub fn main() -> ExitCode {
         Some("raft" | "member" | "state-machine")
             if !protocol::internal::system::RUNS_PROCESSES =>
         {
-            commands::eprint_line(&format!(
-                "outrigger: {}",
-                protocol::internal::system::NEEDS_LINUX
-            ));
+            output::eprint_line(&format!("outrigger: {}", protocol::internal::system::NEEDS_LINUX));
             ExitCode::from(2)
         }
         Some("raft") => raft::main(),

@@ -36,11 +36,7 @@ const LAYERS: [(&str, &str); 9] = [
     ("checked-pages", "page wal pages savepoints vfs lib"),
     ("bucket", "error address access keys resolver sealing store lib"),
     ("replica", "notice machine replica=thread lib"),
-    (
-        "outrigger",
-        "help logs notify ports signals variables control commands client init level readiness supervisor \
-         sweeper maintenance check places later_effects scratch save import data past provision deploy node cluster=dev cli lib main",
-    ),
+    ("outrigger", "base supervisor upgrade backups data nodes deploy cli lib main"),
 ];
 
 /// The rooms of `raft/src/api`, from the ground to the top.
@@ -48,7 +44,7 @@ const ROOMS_OF_API: &str = "client_access connection_limits inbound identity lim
                             operator rpc http etcd";
 
 /// The rooms of `state-machine/src/tables`, from the ground to the top.
-const ROOMS_OF_TABLES: &str = "sql import schema work reads storage entries tools";
+const ROOMS_OF_TABLES: &str = "sql import schema work reads storage entries tools sources";
 
 /// For each module, those that it names. A module is its path without `.rs`.
 type Imports = BTreeMap<PathBuf, BTreeSet<PathBuf>>;

@@ -7,12 +7,16 @@
 //! the syncs of the log then wait longer than an election timeout. So the name goes at once, and the
 //! content in steps, when no reader has the file any more.
 
+pub(crate) mod shrinking;
+
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufReader, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
+
+use self::shrinking::shrink_in_steps;
 
 /// Smaller files go at once. The log deletes many segments together, so they count as large.
 const LARGE_BYTES: u64 = 32 << 20;
@@ -107,14 +111,14 @@ fn shrink(file: &File) -> io::Result<()> {
     file.lock()?;
     let facts = file.metadata()?;
     // Another name keeps the content.
-    let mut bytes = if facts.nlink() == 0 { facts.len() } else { 0 };
-    while bytes > 0 {
-        let began = Instant::now();
-        bytes = bytes.saturating_sub(STEP_BYTES);
-        file.set_len(bytes)?;
+    let bytes = if facts.nlink() == 0 { facts.len() } else { 0 };
+
+    let mut began = Instant::now();
+    shrink_in_steps(file, bytes, STEP_BYTES, || {
         thread::sleep(MAX_REST.min(REST_FACTOR * began.elapsed()));
-    }
-    Ok(())
+        began = Instant::now();
+        Ok(())
+    })
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ version=$(node -p 'require("./typescript/package.json").version')
 grep -qx "version = \"$version\"" Cargo.toml || fail "package.json has the version $version, and Cargo.toml another one"
 lacks biome "lints of TypeScript" || (
   cd typescript && biome ci --error-on-warnings --colors=off . &&
-    biome ci --error-on-warnings --colors=off --config-path=. ../outrigger/src/init/typescript
+    biome ci --error-on-warnings --colors=off --config-path=. ../outrigger/src/nodes/init/typescript
 )
 
 # The copies of the tests are in no package with that name, so they load the installed one.

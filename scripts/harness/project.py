@@ -20,7 +20,7 @@ def wheels(run: Run) -> Path:
     """Returns a directory with msgspec, which is native, for the Python of each version of Debian."""
     directory = run.root / "wheels"
     if not directory.exists():
-        lock = REPOSITORY / "outrigger/src/init/python/requirements.txt"
+        lock = REPOSITORY / "outrigger/src/nodes/init/python/requirements.txt"
         pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "download"]
         for python in ("3.11", "3.13"):
             flags = ["--quiet", "--only-binary=:all:", f"--python-version={python}", "--no-deps"]

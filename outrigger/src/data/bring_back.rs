@@ -12,10 +12,12 @@ use protocol::machine::failure::one_line;
 use state_machine::internal::{Comeback, Wish};
 
 use super::editor::{Editor, select};
-use crate::commands::{eprint_line, print_line, runtime};
-use crate::save::SourceArgs;
-use crate::save::export::{read_cluster, read_past};
-use crate::{scratch, sweeper};
+use crate::backups::save::SourceArgs;
+use crate::backups::scratch;
+use crate::base::output::{eprint_line, print_line};
+use crate::base::sweeper;
+use crate::base::waiting::runtime;
+use crate::data::export::{read_cluster, read_past};
 
 /// A terminal shows so many keys of each kind.
 const SHOWN_KEYS: usize = 20;

@@ -18,8 +18,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use crate::commands::{eprint_line, runtime};
-use crate::save::Source;
+use crate::backups::save::Source;
+use crate::base::output::eprint_line;
+use crate::base::waiting::runtime;
 
 /// An edit is given up if no leader decides about it for so long.
 const PATIENCE: Duration = Duration::from_mins(2);

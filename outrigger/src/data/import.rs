@@ -8,10 +8,11 @@ use clap::Args;
 use state_machine::internal::{Choices, Files, Rehearsal};
 
 use super::editor::{Editor, Progress, select};
-use crate::commands::{eprint_line, print_line, runtime};
-use crate::save::SourceArgs;
-use crate::save::export::read_cluster;
-use crate::sweeper;
+use crate::backups::save::SourceArgs;
+use crate::base::output::{eprint_line, print_line};
+use crate::base::sweeper;
+use crate::base::waiting::runtime;
+use crate::data::export::read_cluster;
 
 const TABLES: &str = "SELECT it.sql FROM sqlite_schema it JOIN pragma_table_list list USING (name) WHERE it.type = 'table' \
                       AND list.schema = 'main' AND list.type <> 'shadow' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB 'outrigger_*'";

@@ -1,13 +1,17 @@
-//! The commands that change the tables of a program without it: `import`, `bring-back` and `purge`.
+//! The commands that move data in and out without the program, and those that ask about the past.
 //!
 //! | module | content |
 //! |---|---|
+//! | `import`, `export`, `purge` | the commands with these names |
+//! | `past` | `as-of`, `unpack`, `log --archive`, `log --results`, and `bring-back` for keys |
+//! | `bring_back` | `bring-back` for rows |
 //! | `editor` | sends [edits](protocol::internal::edits) to whichever node leads |
-//! | `import`, `bring_back`, `purge` | the commands |
 
 mod bring_back;
 mod editor;
+pub(crate) mod export;
 mod import;
+pub(crate) mod past;
 mod purge;
 
 pub(crate) use self::bring_back::{RowChoice, bring_back};

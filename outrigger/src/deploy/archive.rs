@@ -9,7 +9,7 @@ use protocol::client::archive::Point;
 use super::hosts::{Host, each};
 use super::messages::Request;
 use super::{Deployment, say, setup};
-use crate::control::pause;
+use crate::base::waiting::pause;
 
 /// An archive that has ended so recently may be that of a cluster that still runs.
 const RECENT_MS: u64 = 120_000;

@@ -49,8 +49,10 @@ use self::release::Release;
 use self::secrets::{Keys, Secrets};
 use self::settings::{Listed, Settings};
 use self::setup::Founding;
-use crate::commands::{print, runtime, usage};
-use crate::signals::StopSignals;
+use crate::base::error::usage;
+use crate::base::output::print;
+use crate::base::signals::StopSignals;
+use crate::base::waiting::runtime;
 
 /// Arguments of `outrigger deploy`.
 #[derive(Args, Debug)]
@@ -80,7 +82,7 @@ pub(crate) struct Deploy {
     #[arg(long)]
     force: bool,
     /// How long the dry run of the program compares commands [default: 1m]
-    #[arg(long, value_name = "TIME", value_parser = crate::maintenance::parse_time)]
+    #[arg(long, value_name = "TIME", value_parser = crate::upgrade::parse_time)]
     trial_time: Option<Duration>,
 }
 
@@ -115,7 +117,7 @@ impl Deploy {
         if is_usual {
             remote::FLAG.to_owned()
         } else {
-            format!("{}={}", remote::FLAG, crate::init::for_shell(&self.file))
+            format!("{}={}", remote::FLAG, crate::base::shell::for_shell(&self.file))
         }
     }
 }

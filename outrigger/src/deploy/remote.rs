@@ -14,7 +14,8 @@ use super::messages::Remote;
 use super::settings::{FILE, Listed, Settings};
 use super::setup::{DATA, EXECUTABLE};
 use super::{ssh, this_user};
-use crate::commands::{eprint_line, usage};
+use crate::base::error::usage;
+use crate::base::output::eprint_line;
 
 pub(super) const FLAG: &str = "--remote";
 /// Commands of `outrigger` itself that read and write no file of this machine.

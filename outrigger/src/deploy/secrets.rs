@@ -17,8 +17,8 @@ use protocol::text_file;
 use super::certificates::Authority;
 use super::env_file::{self, Value};
 use super::settings::{self, Settings};
-use crate::commands::usage;
-use crate::variables::SECRETS_VARIABLE as VARIABLE;
+use crate::base::error::usage;
+use crate::base::variables::SECRETS_VARIABLE as VARIABLE;
 
 /// No variable with this start reaches the program.
 const OWN: &str = "OUTRIGGER_";

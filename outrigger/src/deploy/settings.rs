@@ -9,9 +9,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use protocol::text_file;
 use serde::Deserialize;
-use tempfile::NamedTempFile;
 
-use crate::commands::usage;
+use crate::base::error::usage;
+use crate::base::files;
 
 pub(super) const FILE: &str = "outrigger.toml";
 const MAX_BYTES: u64 = 1 << 20;
@@ -181,17 +181,9 @@ impl Settings {
 
 /// Replaces a file of the project durably.
 pub(super) fn save(file: &Path, text: &str, permissions: fs::Permissions) -> Result<()> {
-    let write = || -> std::io::Result<()> {
-        let file = crate::control::real_path(file)?;
-        let directory = file.parent().unwrap_or(&file);
-        let mut new = NamedTempFile::new_in(directory)?;
-        new.write_all(text.as_bytes())?;
-        new.as_file().set_permissions(permissions)?;
-        new.as_file().sync_all()?;
-        new.persist(&file)?;
-        fs::File::open(directory)?.sync_all()
-    };
-    write().map_err(|error| anyhow::anyhow!("cannot write {}: {error}", file.display()))
+    files::real_path(file)
+        .and_then(|real| files::replace(&real, text.as_bytes(), permissions, None))
+        .map_err(|error| anyhow::anyhow!("cannot write {}: {error}", file.display()))
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use super::release::Files;
 use super::secrets::Keys;
 use super::setup::{self, Place, Setup};
 use super::{Deployment, say, settings};
-use crate::control::pause;
+use crate::base::waiting::pause;
 
 const KEY_LIMIT: Duration = Duration::from_mins(2);
 const VOTER_LIMIT: Duration = Duration::from_secs(15);

@@ -13,7 +13,7 @@ use super::messages::Request;
 use super::setup::UNWATCHED;
 use super::verdict::Verdict;
 use super::{Deployment, say};
-use crate::control::pause;
+use crate::base::waiting::pause;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const NUMBERS_LIMIT: Duration = Duration::from_secs(10);

@@ -2,11 +2,23 @@
 //!
 //! Each process has a desired state: running or stopped. [`Supervisor::run`] starts and stops
 //! processes until the actual state is the desired one.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`node`], [`process`], [`exit`], [`children`] | the command lines of a node; one process; how it has ended; process groups |
+//! | [`control`] | requests from other terminals to a supervisor |
+//! | [`commands`] | `kill`, `stop`, `start`, `add`, `logs` and `ps`, which send such requests |
+//! | [`client`] | finds the cluster on this machine for a command of `raft-client` |
+//! | [`readiness`] | whether that cluster is ready, and why not |
 
 pub(crate) mod children;
+pub(crate) mod client;
+pub(crate) mod commands;
+pub(crate) mod control;
 mod exit;
 mod node;
 mod process;
+pub(crate) mod readiness;
 
 use std::fs::File;
 use std::io;
@@ -33,10 +45,11 @@ pub(crate) use node::{
 };
 use process::Process;
 
-use crate::commands::runtime;
-use crate::control::{self, Asked, Description, NodeDescription, Request, real_path};
-use crate::notify;
-use crate::signals::StopSignals;
+use self::control::{self, Asked, Description, NodeDescription, Request};
+use crate::base::files::real_path;
+use crate::base::notify;
+use crate::base::signals::StopSignals;
+use crate::base::waiting::runtime;
 
 /// Time between two looks at the ready files of processes that have just started.
 const READY_INTERVAL: Duration = Duration::from_millis(10);

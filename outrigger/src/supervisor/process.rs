@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal};
 
 use super::children::{has_group, signal_group};
 use super::exit::Exit;
-use crate::control::{ProcessDescription, ProcessState};
+use crate::supervisor::control::{ProcessDescription, ProcessState};
 
 /// Pause before the first restart. Each further failure doubles it.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);

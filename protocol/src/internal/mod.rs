@@ -9,6 +9,8 @@ pub mod orders;
 pub mod proof;
 pub mod queues;
 
+pub use crate::large_file::shrinking::empty_in_steps;
+
 /// The calls that only Linux has.
 pub mod system {
     pub use crate::system::*;

@@ -24,7 +24,9 @@ pub const MAX_FILTER_BYTES: usize = 1024;
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
 /// Modules that the filters of released versions can name, each with the modules that have its code.
-const SPLIT_MODULES: [(&str, &str); 5] = [
+const SPLIT_MODULES: [(&str, &str); 7] = [
+    ("outrigger::node", "outrigger::nodes::node"),
+    ("outrigger::notify", "outrigger::base::notify"),
     ("raft::network", "raft::api raft::peer"),
     ("raft::api::server", "raft::api::rpc raft::api::calls raft::api::store raft::api::operator"),
     (

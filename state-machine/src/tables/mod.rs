@@ -8,11 +8,12 @@
 //!            the log ─▶ repeat ─────────────────────▲
 //! ```
 //!
-//! The code has eight rooms. A room imports only from the rooms below it, and its `mod.rs` lists its files.
+//! The code has nine rooms. A room imports only from the rooms below it, and its `mod.rs` lists its files.
 //!
 //! | room | content |
 //! |---|---|
-//! | `tools` | outside of a node: the tests of a program, exports, and the files that `outrigger import` reads |
+//! | `sources` | outside of a node: the files that `outrigger import` reads, and the past rows for `bring-back` |
+//! | `tools` | outside of a node: the tests of a program, and exports |
 //! | `entries` | [`Tables`], which applies the entries of the log |
 //! | `storage` | the file: its formats, syncs, snapshots and restores, and the search for damage |
 //! | `reads` | what other threads read, on connections of their own |
@@ -27,6 +28,7 @@ mod entries;
 mod import;
 mod reads;
 mod schema;
+pub(crate) mod sources;
 mod sql;
 mod storage;
 #[cfg(test)]
@@ -46,7 +48,7 @@ pub(crate) use self::sql::{advice::warn_once, disk::DIRECTORY};
 pub use self::storage::{KIND as SNAPSHOT_OF_TABLES, share_base};
 pub use self::tools::export::{ExportError, export};
 pub use self::tools::logged::{Logged, PlannedEffect};
-pub(crate) use self::tools::{simulation, sources};
+pub(crate) use self::tools::simulation;
 pub(crate) use self::work::{
     Broken, EffectTerms, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run,
     Said, even_null, numbers::Ending, request,

@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 
 use super::{PATH, Unfinished, command, last_lines, locked, run, trees};
-use crate::commands::print;
+use crate::base::output::print;
 use crate::deploy::messages::{Libraries, Runtime};
 use crate::deploy::release::{NPMRC, PYTHON_PACKAGE, REQUIREMENTS};
 use crate::deploy::setup::LIBRARIES;

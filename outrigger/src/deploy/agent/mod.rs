@@ -28,8 +28,8 @@ use serde_json::{Value, json};
 
 use super::messages::{Facts, Failure, MARK, Request, SILENCE};
 use super::setup::UNWATCHED;
-use crate::commands::print;
-use crate::control::pause;
+use crate::base::output::print;
+use crate::base::waiting::pause;
 
 const LOCK: &str = "/run/outrigger-deploy.lock";
 /// The agent of a deployment that was just killed needs a moment to end.

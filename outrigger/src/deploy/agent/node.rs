@@ -15,12 +15,13 @@ use raft_client::{Client, Options};
 use serde::de::DeserializeOwned;
 
 use super::{Unfinished, command, locked, run, service, trees};
-use crate::commands::{print, runtime};
-use crate::control::{self, ControlError, Description, pause};
+use crate::base::output::print;
+use crate::base::waiting::{pause, runtime};
 use crate::deploy::messages::Running;
 use crate::deploy::setup::{CURRENT, DATA, EXECUTABLE, NODE};
-use crate::maintenance::deployed;
-use crate::maintenance::nodes::within;
+use crate::supervisor::control::{self, ControlError, Description};
+use crate::upgrade::deployed;
+use crate::upgrade::nodes::within;
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 /// Longest time in which a node that is not ready makes no progress.

@@ -16,9 +16,9 @@ use protocol::client::overview::size_text;
 use tempfile::NamedTempFile;
 
 use super::{command, run};
+use crate::backups::places;
 use crate::deploy::messages::Runtime;
 use crate::deploy::setup::DATA;
-use crate::places;
 
 const GOSSIP_PORT: u16 = 6000;
 const HTTP_PORT: u16 = 6003;

@@ -11,7 +11,7 @@ use protocol::internal::system::own_file;
 use protocol::keys::KEY_FILE;
 
 use super::{command, libraries, run, trees};
-use crate::control::pause;
+use crate::base::waiting::pause;
 use crate::deploy::messages::Facts;
 use crate::deploy::setup::{self, DATA, EXECUTABLE, GROUP, STAMP_VARIABLE};
 use crate::deploy::sum_of;

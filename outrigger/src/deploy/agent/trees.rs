@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, anyhow, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use ignore::WalkBuilder;
-use tempfile::NamedTempFile;
 
 use super::run;
+use crate::base::files;
 use crate::deploy::messages::{Entry, Tree};
 use crate::deploy::release::{NPMRC, named_by};
 use crate::deploy::setup::{AGENTS, CURRENT, DATA, LIBRARIES, RELEASES, SCRIPT};
@@ -89,18 +89,10 @@ pub(super) fn replace(file: &Path, content: &[u8], mode: u32, group: u32) -> Res
     if fs::read(file).is_ok_and(|it| it == content) {
         return Ok(false);
     }
-    let write = || -> io::Result<bool> {
-        let directory = file.parent().unwrap_or(file);
-        fs::create_dir_all(directory)?;
-        let mut new = NamedTempFile::new_in(directory)?;
-        new.write_all(content)?;
-        chown(new.path(), None, Some(group))?;
-        new.as_file().set_permissions(Permissions::from_mode(mode))?;
-        new.as_file().sync_all()?;
-        new.persist(file)?;
-        File::open(directory)?.sync_all().map(|()| true)
-    };
-    write().map_err(|error| anyhow!("cannot write {}: {error}", file.display()))
+    fs::create_dir_all(file.parent().unwrap_or(file))
+        .and_then(|()| files::replace(file, content, Permissions::from_mode(mode), Some(group)))
+        .map_err(|error| anyhow!("cannot write {}: {error}", file.display()))?;
+    Ok(true)
 }
 
 /// One sync for thousands of files.

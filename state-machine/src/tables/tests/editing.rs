@@ -9,7 +9,7 @@ use protocol::internal::{LAST_PAGE, MORE_PAGES};
 use super::running_once::copy;
 use super::*;
 use crate::machine::EntryKind;
-use crate::tables::tools::sources::SourceError;
+use crate::tables::sources::SourceError;
 
 /// A leader, and a copy without a program that repeats all its writes.
 pub(super) struct Pair {

@@ -11,7 +11,7 @@ use protocol::internal::edits::{Edit, Step};
 
 use super::editing::Pair;
 use super::*;
-use crate::tables::tools::sources::{Choices, Files, Rehearsal, SourceError};
+use crate::tables::sources::{Choices, Files, Rehearsal, SourceError};
 
 const SHOP: &str = r#"
     CREATE TABLE customers (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT NOT NULL UNIQUE ON CONFLICT IGNORE, note TEXT,

@@ -8,7 +8,7 @@ use protocol::internal::edits::{Merge, Taken, Tally};
 
 use super::editing::Pair;
 use super::*;
-use crate::tables::tools::sources::{Comeback, Wish};
+use crate::tables::sources::{Comeback, Wish};
 
 const SHOP: &str = "
     CREATE TABLE customers (name TEXT PRIMARY KEY, last_order REFERENCES orders ON DELETE SET NULL);

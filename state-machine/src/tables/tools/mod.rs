@@ -3,5 +3,4 @@
 pub(super) mod export;
 pub(super) mod logged;
 pub(crate) mod simulation;
-pub(crate) mod sources;
 mod test_connection;

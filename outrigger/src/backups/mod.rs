@@ -1,0 +1,15 @@
+//! Writes backups and archives, and restores them.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`save`] | `outrigger save`: once, on a schedule, or as an archive |
+//! | [`places`] | where a backup or an archive is read from: a path, or a bucket |
+//! | [`scratch`] | a past state from an archive, for `--load` or as a scratch node |
+//! | [`later_effects`] | the effects that followed the moment of a restore |
+//! | [`import_etcd`] | makes a backup from the keys of an etcd |
+
+pub(crate) mod import_etcd;
+pub(crate) mod later_effects;
+pub(crate) mod places;
+pub(crate) mod save;
+pub(crate) mod scratch;

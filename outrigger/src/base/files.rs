@@ -1,0 +1,36 @@
+//! Finds and replaces files.
+
+use std::fs::{File, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::chown;
+use std::path::{Path, PathBuf};
+
+use tempfile::NamedTempFile;
+
+/// Returns an absolute path without symbolic links. The directory itself may have been deleted.
+pub(crate) fn real_path(path: &Path) -> io::Result<PathBuf> {
+    let path = std::path::absolute(path)?;
+    let in_parent = || Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
+    Ok(path.canonicalize().ok().or_else(in_parent).unwrap_or(path))
+}
+
+/// Replaces a file at once and durably. Without a `group`, the file gets that of any new file.
+pub(crate) fn replace(
+    file: &Path,
+    content: &[u8],
+    permissions: Permissions,
+    group: Option<u32>,
+) -> io::Result<()> {
+    let directory = file.parent().unwrap_or(file);
+    let mut new = NamedTempFile::new_in(directory)?;
+    new.write_all(content)?;
+    if group.is_some() {
+        chown(new.path(), None, group)?;
+    }
+    new.as_file().set_permissions(permissions)?;
+
+    // The content must be durable before it has the name, and the name before the caller goes on.
+    new.as_file().sync_all()?;
+    new.persist(file)?;
+    File::open(directory)?.sync_all()
+}

@@ -1,0 +1,22 @@
+//! What all commands use.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`error`], [`output`] | the errors that decide an exit code; printing |
+//! | [`shell`], [`variables`] | command lines in hints; misspelt environment variables |
+//! | [`files`], [`logs`] | the durable replacement of a file; log files that grow |
+//! | [`sweeper`] | removes temporary files, also after a kill |
+//! | [`ports`], [`signals`], [`notify`] | ports in use; signals; messages to systemd |
+//! | [`waiting`] | pauses, and the runtime of a command |
+
+pub(crate) mod error;
+pub(crate) mod files;
+pub(crate) mod logs;
+pub(crate) mod notify;
+pub(crate) mod output;
+pub(crate) mod ports;
+pub(crate) mod shell;
+pub(crate) mod signals;
+pub(crate) mod sweeper;
+pub(crate) mod variables;
+pub(crate) mod waiting;

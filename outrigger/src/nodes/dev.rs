@@ -1,0 +1,443 @@
+//! `outrigger dev`: a cluster on this machine.
+//!
+//! ```text
+//!   outrigger dev ── starts ──▶ outrigger supervise DIR ──▶ member, state-machine, raft of each node
+//!        └── sends it requests through `control`, like every other command
+//! ```
+//!
+//! The supervisor is a separate process. So the cluster continues after `outrigger dev --detach`
+//! has returned.
+
+mod output;
+mod versions;
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Child, Command, ExitCode, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, anyhow, bail, ensure};
+use clap::Args;
+use protocol::compat::MachineState;
+use protocol::compat::log_message;
+use protocol::machine::tables::SIZE_QUERY;
+use protocol::settings::{Program, SUPERVISOR_VARIABLE};
+use raft::process::AUTHOR;
+use raft::settings::default_etcd_port;
+use raft_client::Client;
+use tokio::time::sleep;
+
+use self::output::Output;
+use self::versions::{FirstSwitch, upgrade_when_saved};
+use crate::backups::scratch::source_of_load;
+use crate::base::error::{CommandError, keeps_running};
+use crate::base::logs::{self, Follower};
+use crate::base::output::print;
+use crate::base::ports::{self, HTTP_OFFSET, RAFT_OFFSET};
+use crate::base::signals::StopSignals;
+use crate::nodes::cluster::{Cluster, LOG_FILE};
+use crate::supervisor::control::{self, ControlError, Request, RunningSupervisor};
+use crate::supervisor::readiness::{Readiness, State};
+use crate::supervisor::{
+    Programs, check_load, children, commands, create_directory, this_executable,
+};
+use raft::process::MAX_FIRST_INDEX;
+
+/// Time between two looks at a cluster that starts.
+const START_INTERVAL: Duration = Duration::from_millis(10);
+/// Time between two looks at the logs.
+const LOG_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Exit code after Ctrl-C, as in a shell.
+const INTERRUPTED: u8 = 130;
+/// Variables of `outrigger node` that can be set in the shell. The nodes of `outrigger dev` must
+/// not get them.
+const NODE_VARIABLES: [&str; 17] = [
+    "OUTRIGGER_ADVERTISE",
+    "OUTRIGGER_BIND",
+    "OUTRIGGER_BOOTSTRAP",
+    "OUTRIGGER_ETCD_PORT",
+    "OUTRIGGER_ETCD_URL",
+    "OUTRIGGER_GOSSIP_PORT",
+    "OUTRIGGER_HTTP_PORT",
+    "OUTRIGGER_ID",
+    "OUTRIGGER_INTRODUCER_PORT",
+    "OUTRIGGER_JOIN_TOKEN",
+    "OUTRIGGER_LOAD",
+    "OUTRIGGER_MEMBER",
+    "OUTRIGGER_MEMBER_RPC_PORT",
+    "OUTRIGGER_PEERS",
+    "OUTRIGGER_RAFT_PORT",
+    "OUTRIGGER_SEED",
+    "OUTRIGGER_STATE_MACHINE",
+];
+
+/// Arguments of `outrigger dev`.
+#[derive(Args, Debug)]
+pub(crate) struct Dev {
+    /// Number of nodes, 1 to 20 [default: 3, or all nodes in --data]
+    #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=20))]
+    pub(crate) nodes: Option<u16>,
+    /// Keep the data in this directory. The next start uses the same data and the same program
+    /// [default: a temporary directory]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data: Option<PathBuf>,
+    /// Begin with saved data: a file from `outrigger save`, an archive, or the directory of a stopped node
+    #[arg(long, value_name = "PATH")]
+    pub(crate) load: Option<PathBuf>,
+    /// With an archive: begin at this entry or time, such as 10m for ten minutes ago, or
+    /// 2026-05-04T14:30:00Z [default: its end]
+    #[arg(long, value_name = "WHEN", requires = "load")]
+    until: Option<String>,
+    /// With --load: continue at this index, for clients that cannot read 16 digits. It must be higher than
+    /// any index or revision that a client of the old cluster has seen [default: the time in microseconds]
+    #[arg(long, value_name = "N", requires = "load", value_parser = clap::value_parser!(u64).range(1..=MAX_FIRST_INDEX))]
+    pub(crate) first_index: Option<u64>,
+    /// First port. Each node has ten ports: node 1 from 6000, node 2 from 6010 [default: 6000]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
+    pub(crate) port_base: Option<u16>,
+    /// Return when the cluster is ready. `outrigger stop` stops it
+    #[arg(long)]
+    detach: bool,
+    /// Longest time to wait until the cluster is ready, in seconds. It begins again while a program
+    /// restores a snapshot or catches up
+    #[arg(long, value_name = "S", default_value_t = 60)]
+    wait_s: u64,
+    #[command(flatten)]
+    pub(crate) programs: Programs,
+}
+
+impl Dev {
+    fn unpack_load(&self, cluster: &mut Cluster) -> Result<()> {
+        if let Some(source) = cluster.load.as_mut().filter(|_| self.load.is_some()) {
+            *source = source_of_load(
+                source,
+                (self.until.as_deref(), &self.programs),
+                &cluster.directory,
+                false,
+            )?;
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn run(dev: &Dev) -> Result<ExitCode> {
+    // Before any directory is created, or any setting is replaced.
+    dev.programs.check()?;
+    check_load(dev.load.as_deref())?;
+    commands::runtime()?.block_on(async {
+        let mut stops = StopSignals::listen()?;
+        let mut cluster = Cluster::open(dev)?;
+        let temporary = cluster.is_temporary.then(|| cluster.directory.clone());
+        let started =
+            dev.unpack_load(&mut cluster).and_then(|()| Foreground::start(cluster, dev.detach));
+        let mut foreground = started.inspect_err(|_| {
+            // Nothing uses the directory yet.
+            drop(temporary.map(fs::remove_dir_all));
+        })?;
+        let outcome = tokio::select! {
+            outcome = foreground.work(Duration::from_secs(dev.wait_s)) => outcome,
+            () = stops.recv() => Err(CommandError::Interrupted.into()),
+        };
+        let Err(error) = outcome else { return Ok(ExitCode::SUCCESS) };
+        let kind = error.downcast_ref::<CommandError>();
+        // Another command may have started the cluster.
+        if foreground.is_owner && !matches!(kind, Some(CommandError::KeepsRunning(_))) {
+            print("Stopping all nodes…\n");
+            commands::stop_all(&mut foreground.found)?;
+            if dev.detach && matches!(kind, Some(CommandError::Interrupted)) {
+                return Ok(ExitCode::from(INTERRUPTED));
+            }
+        }
+        Err(error)
+    })
+}
+
+/// The process in the terminal of the user.
+struct Foreground {
+    cluster: Cluster,
+    found: RunningSupervisor,
+    /// Whether this process started the supervisor.
+    is_owner: bool,
+    /// Returns when the cluster is ready.
+    detach: bool,
+    output: Output,
+}
+
+impl Foreground {
+    /// Starts the supervisor. If it already runs, starts stopped nodes and adds missing nodes.
+    fn start(mut cluster: Cluster, detach: bool) -> Result<Self> {
+        let output = Output::new(&cluster.directory, usize::from(cluster.nodes));
+        match control::find(Some(&cluster.directory)) {
+            Ok(mut found) => {
+                let running = found.description.nodes.first();
+                let running = running.map(|node| commands::with_paths(&node.program));
+                let wanted = commands::with_paths(&cluster.programs.program);
+                ensure!(
+                    running.is_none_or(|running| running == wanted),
+                    "the cluster is running with another program. To replace it: {} upgrade -- PROGRAM",
+                    commands::invoked_as()
+                );
+                let started = Cluster::read(&cluster.directory)?;
+                if cluster.programs.etcd && !started.programs.etcd {
+                    bail!("the cluster is running without --etcd. Stop it first");
+                }
+                if cluster.programs.flags() != started.programs.flags() {
+                    print(
+                        "warning: the cluster is running with other flags, and keeps them. Stop it first\n",
+                    );
+                }
+                cluster.is_temporary = started.is_temporary;
+                start_missing(&mut found, usize::from(cluster.nodes))?;
+                return Ok(Self { cluster, found, is_owner: false, detach: true, output });
+            }
+            Err(error @ (ControlError::Connection(_) | ControlError::Several(_))) => bail!(error),
+            Err(_none) => {}
+        }
+        check_ports(&cluster)?;
+        create_directory(&cluster.directory)
+            .map_err(|error| anyhow!("cannot create {}: {error}", cluster.directory.display()))?;
+        cluster.write()?;
+        let mut supervisor = launch(&cluster, detach)?;
+        let deadline = Instant::now() + Duration::from_secs(10);
+        loop {
+            if let Ok(found) = control::find(Some(&cluster.directory)) {
+                return Ok(Self { cluster, found, is_owner: true, detach, output });
+            }
+            if supervisor.try_wait()?.is_some() || Instant::now() > deadline {
+                // The nodes end with the supervisor.
+                supervisor.kill()?;
+                supervisor.wait()?;
+                let log = logs::tail(&cluster.directory.join(LOG_FILE), 3);
+                bail!("cannot start the supervisor: {log}");
+            }
+            control::pause(Duration::from_millis(1));
+        }
+    }
+
+    async fn work(&mut self, limit: Duration) -> Result<()> {
+        let ready = self.wait_until_ready(limit).await;
+        // Before the greeting, because the user's first call can follow it at once.
+        let has_tables = self.has_tables();
+        let start = if self.detach { String::new() } else { self.output.of_start(has_tables) };
+        match ready {
+            Ok(leader) => print(&(self.greeting(&leader) + &self.warnings().await)),
+            Err(error) => match error.downcast_ref() {
+                Some(CommandError::KeepsRunning(text)) if !self.detach => {
+                    print(&format!("{text}\n"));
+                }
+                _ => return Err(error),
+            },
+        }
+        if self.detach {
+            return Ok(());
+        }
+        print(&start);
+        let found = self.found.clone();
+        tokio::select! {
+            outcome = self.show_logs() => outcome,
+            never = upgrade_when_saved(found) => match never {},
+        }
+    }
+
+    /// Returns the name of the leader.
+    async fn wait_until_ready(&mut self, limit: Duration) -> Result<String> {
+        let (mut readiness, started) = (Readiness::new(), Instant::now());
+        let mut switch = FirstSwitch::default();
+        loop {
+            self.found.ask(&Request::Describe)?;
+            let state = readiness.look(&self.found.description).await;
+            let reason = match switch.look(&self.found.description, state).await? {
+                State::Ready { leader } => {
+                    self.wait_for_migrations().await;
+                    return Ok(leader);
+                }
+                State::Starting(reason) => reason,
+                State::Stuck(machine) => {
+                    let text = if MachineState::of(&machine) == MachineState::Differs {
+                        "the nodes are running, but your program gives old commands other results"
+                    } else {
+                        "the nodes are running, but a command breaks your program"
+                    };
+                    return Err(keeps_running(format!("{text}:\n{machine}")));
+                }
+                State::Failed(reason) => bail!(reason),
+            };
+            if readiness.catch_up.stalled() > limit {
+                for node in &self.found.description.nodes {
+                    readiness.catch_up.complete(&node.name, || node.last_failure());
+                }
+                let reason = readiness.catch_up.explain(&reason);
+                bail!("not ready after {} s: {reason}", started.elapsed().as_secs());
+            }
+            // A long start needs the CPU more than frequent looks.
+            sleep((started.elapsed() / 100).clamp(START_INTERVAL, 5 * START_INTERVAL)).await;
+        }
+    }
+
+    /// The first entry of a new cluster runs them. A query waits for that entry, but a snapshot does not.
+    async fn wait_for_migrations(&self) {
+        if self.has_tables() {
+            let client = Client::new(self.found.description.client_options());
+            drop(client.query(SIZE_QUERY.into()).await);
+        }
+    }
+
+    fn has_tables(&self) -> bool {
+        state_machine::bytes_of_tables(&self.cluster.directory.join("node1")).is_some()
+    }
+
+    /// Returns what a program with tables has to tell its author. All nodes would say the same.
+    async fn warnings(&self) -> String {
+        if !self.has_tables() {
+            return String::new();
+        }
+        let client = Client::new(self.found.description.client_options());
+        let answer = client.query(state_machine::WARNINGS_QUERY.into()).await;
+        answer.map(|it| commands::as_warnings(&it.result)).unwrap_or_default()
+    }
+
+    fn greeting(&self, leader: &str) -> String {
+        let Cluster { nodes, port_base, directory, is_temporary, .. } = &self.cluster;
+        let http = format!("http://127.0.0.1:{}", port_base + HTTP_OFFSET);
+        let outrigger = commands::invoked_as();
+        let (machine, examples) = match self.cluster.programs.title() {
+            Some(program) if self.has_tables() => (
+                format!("each with its own {program}"),
+                format!("curl -d '{{…}}' {http}/v1/call/COMMAND\n  curl {http}/v1/openapi.json"),
+            ),
+            Some(program) => (
+                format!("each with its own {program}"),
+                format!("curl -d COMMAND {http}/v1/submit\n  curl -d QUERY {http}/v1/query"),
+            ),
+            None => (
+                "with a key-value store".to_owned(),
+                format!("{outrigger} put color blue\n  curl {http}/v1/kv/color"),
+            ),
+        };
+        let ports = (2..=*nodes).map(|node| Cluster::port_base_of(*port_base, node) + HTTP_OFFSET);
+        let ports: Vec<_> = ports.map(|port| port.to_string()).collect();
+        let others = match ports.as_slice() {
+            [] => String::new(),
+            ports => format!("  # or port {}", ports.join(", ")),
+        };
+        let etcd = etcd_ports(&self.cluster).map(|port| format!("127.0.0.1:{port}"));
+        let etcd = match etcd.collect::<Vec<_>>().join(",") {
+            endpoints if endpoints.is_empty() => endpoints,
+            endpoints => format!("\n  etcdctl --endpoints {endpoints} get color"),
+        };
+        let data = if *is_temporary {
+            "Data is temporary (--data DIR keeps it).".to_owned()
+        } else {
+            format!("Data is in {}.", directory.display())
+        };
+        let end = if self.detach {
+            format!("{outrigger} stop")
+        } else {
+            "Ctrl-C               # stops all nodes".to_owned()
+        };
+        let held = if self.cluster.load.is_some() && self.cluster.programs.title().is_some() {
+            format!(
+                "A loaded cluster holds its effects, such as mails, until: {outrigger} effects resume\n"
+            )
+        } else {
+            String::new()
+        };
+        let survivors = if *nodes >= 3 { "; the others answer" } else { "" };
+        let nodes = if *nodes == 1 { "1 node".to_owned() } else { format!("{nodes} nodes") };
+        format!(
+            "{nodes}, {machine}. Leader: {leader}. {data}\n  {examples}{others}{etcd}\n  {outrigger} status \
+             --all\n  {outrigger} kill leader  # kill -9{survivors}\n  {end}\n{held}"
+        )
+    }
+
+    /// Shows the standard error of the programs, and the events of the processes, until the
+    /// supervisor ends.
+    async fn show_logs(&mut self) -> Result<()> {
+        let mut supervisor = Follower::at_end(self.cluster.directory.join(LOG_FILE));
+        let mut rafts: Vec<(String, Follower)> = Vec::new();
+        while self.found.ask(&Request::Describe).is_ok() {
+            for node in self.found.description.nodes.iter().skip(rafts.len()) {
+                rafts.push((node.name.clone(), Follower::at_end(node.log_file(Program::Raft))));
+            }
+            self.output.follow(&self.cluster.directory, rafts.len());
+            for line in supervisor.new_lines() {
+                if let Some(message) = log_message(&line, "outrigger::supervisor") {
+                    print(&format!("{message}\n"));
+                }
+            }
+            let has_tables = self.has_tables();
+            print(&self.output.news(has_tables));
+            for (node, raft) in &mut rafts {
+                for text in raft.new_lines().iter().filter_map(|line| log_message(line, AUTHOR)) {
+                    print(&format!("{node}: {text}\n"));
+                }
+            }
+            // As process 1 of a container, this process gets its orphans.
+            children::reap();
+            sleep(LOG_INTERVAL).await;
+        }
+        print("The cluster was stopped.\n");
+        Ok(())
+    }
+}
+
+/// Starts stopped nodes. Adds nodes until there are `nodes`.
+fn start_missing(found: &mut RunningSupervisor, nodes: usize) -> Result<()> {
+    for node in 1..=found.description.nodes.len() {
+        found.ask(&Request::Start { node, program: None })?;
+    }
+    while found.description.nodes.len() < nodes {
+        found.ask(&Request::Add)?;
+    }
+    Ok(())
+}
+
+/// Returns the etcd ports of the nodes, unless a flag of `raft` chooses them.
+fn etcd_ports(cluster: &Cluster) -> impl Iterator<Item = u16> {
+    let has_defaults =
+        cluster.programs.etcd && !cluster.programs.raft_flags.contains("--etcd-port");
+    let bases = (1..=cluster.nodes).map(|node| Cluster::port_base_of(cluster.port_base, node));
+    bases.filter(move |_| has_defaults).filter_map(default_etcd_port)
+}
+
+fn check_ports(cluster: &Cluster) -> Result<()> {
+    let find_used = |base: u16| {
+        (1..=cluster.nodes)
+            .find_map(|node| ports::find_used(Cluster::port_base_of(base, node), None))
+    };
+    let etcd = || etcd_ports(cluster).find_map(|port| ports::find_used_tcp(port, None));
+    let Some(mut used) = find_used(cluster.port_base).or_else(etcd) else { return Ok(()) };
+    let port = used.port;
+    let is_there = |found: &RunningSupervisor| {
+        let nodes = &found.description.nodes;
+        nodes.iter().any(|node| (node.port_base..=node.port_base + RAFT_OFFSET).contains(&port))
+    };
+    if let Some(found) = control::find_all().into_iter().find(is_there) {
+        used.owner = format!("the cluster in {}", found.description.directory.display());
+    }
+    let other = (7_000..60_000).step_by(1_000).find(|base| find_used(*base).is_none());
+    let advice = match other {
+        Some(base) if cluster.is_new => format!("use other ports: --port-base {base}"),
+        _ => "start a new cluster with other ports: --data and --port-base".to_owned(),
+    };
+    bail!("{used}. Stop it, or {advice}")
+}
+
+fn launch(cluster: &Cluster, detach: bool) -> io::Result<Child> {
+    let log = File::options().create(true).append(true).open(cluster.directory.join(LOG_FILE))?;
+    let mut command = Command::new(this_executable()?);
+    command.arg("supervise").arg(&cluster.directory);
+    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    // Ctrl-C in the terminal must not reach the supervisor.
+    command.process_group(0).env_remove(SUPERVISOR_VARIABLE);
+    for variable in NODE_VARIABLES {
+        command.env_remove(variable);
+    }
+    if !detach {
+        command.env(SUPERVISOR_VARIABLE, std::process::id().to_string());
+    }
+    command.spawn()
+}

@@ -1,0 +1,63 @@
+//! The two halves of an upgrade, for `deploy`: one dry run for the whole cluster, and then an offer on each host.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use protocol::machine::versions::Version;
+
+use super::comparison::Terms;
+use super::dry_run;
+use super::nodes::Change;
+use super::switch::{self, Outcome};
+use crate::supervisor::control::Description;
+use crate::supervisor::readiness;
+
+async fn read(node: &Description) -> Result<Change> {
+    readiness::wait_for_starting(node).await;
+    Change::read(node).await?.context(
+        "its node has no version of the program. `outrigger status --all --remote` says why",
+    )
+}
+
+/// Makes the dry run of the files, and returns their version.
+pub(crate) async fn try_files(
+    node: &Description,
+    is_forced: bool,
+    limit: Option<Duration>,
+) -> Result<Version> {
+    let change = read(node).await?;
+    let terms =
+        Terms { limit: limit.unwrap_or(Terms::default().limit), is_forced, is_of_author: false };
+    if change.old != change.new
+        && let Err(objection) = dry_run::show(node, &change, terms).await
+    {
+        ensure!(is_forced, objection.into_error(change.old));
+        objection.overrule(node, &change).await?;
+    }
+    Ok(change.new)
+}
+
+/// Offers the files, which were `tried`. Returns whether the cluster runs them. Unless it `waits`, it returns as soon as
+/// only other hosts are missing.
+pub(crate) async fn switch_to_files(
+    node: Description,
+    tried: Version,
+    waits: bool,
+) -> Result<bool> {
+    let change = read(&node).await?;
+    ensure!(
+        change.new == tried,
+        "the release has the version {} here, but {tried} where it was tried. The program must load the same modules on each host",
+        change.new
+    );
+    if !change.needs_switch() {
+        // This withdraws the offer of other files.
+        for node in &change.nodes {
+            node.offer(tried, false).await?;
+        }
+        return Ok(true);
+    }
+    let node = Description { is_whole_cluster: waits, ..node };
+    Ok(switch::run(&node, &change, false, "outrigger rollback --remote").await?
+        == Outcome::Switched)
+}

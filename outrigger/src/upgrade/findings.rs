@@ -1,0 +1,322 @@
+//! Runs one entry with both versions of a program with tables, and sums up what such runs have found and have not tried.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, anyhow};
+use bytes::Bytes;
+use protocol::internal::NOT_APPLIED;
+use protocol::internal::functions::{Counts, Kind};
+use protocol::internal::orders::{Cause, Ran};
+use protocol::level::Level;
+use protocol::machine::CommandResult;
+use protocol::machine::entries::{Entry, EntryKind};
+use protocol::machine::inspection::Unfit;
+use protocol::machine::tables::{Invocation, Refusal, UNKNOWN_NAME};
+use serde_json::Value;
+use state_machine::internal::Logged;
+
+use super::comparison::{Comparison, Failure};
+use super::differences::{one_line, side_by_side, without_noise};
+use super::objection::Objection;
+use super::trial::Trial;
+use super::waiting;
+use crate::base::output::print;
+
+/// An entry that fails after this time has probably met its time limit.
+const HANGS: Duration = Duration::from_secs(1);
+/// Most lines about effects that differ, and about what breaks.
+const MAX_SHOWN: usize = 10;
+
+/// An entry of the log, and as which entry it runs now.
+pub(super) struct Subject<'a> {
+    pub(super) logged_at: u64,
+    pub(super) index: u64,
+    pub(super) entry: &'a Entry,
+    pub(super) caller: Option<&'a str>,
+    pub(super) level: Level,
+}
+
+/// What a version has done at an entry.
+struct Outcome {
+    result: CommandResult,
+    logged: Logged,
+    /// Of its command, or of a timer, an outcome or a workflow.
+    failure: Option<String>,
+    /// Whether that is the failure of its migrations.
+    is_unmigrated: bool,
+}
+
+impl Outcome {
+    async fn of(trial: &Trial, &Subject { index, entry, caller, level, .. }: &Subject<'_>) -> Self {
+        let failed = |why, is_unmigrated| Self {
+            result: CommandResult::Skipped,
+            logged: Logged::default(),
+            failure: Some(why),
+            is_unmigrated,
+        };
+        match trial.run(index, entry, caller, level).await {
+            Ok(Ran { setback: Some(it), .. }) => {
+                failed(it.reason, it.cause == i32::from(Cause::Migrations))
+            }
+            Ok(Ran { ref runs, .. }) if let Some(run) = runs.first() => {
+                let (result, logged) = (run.result(), Logged::of(&run.writes));
+                let failure = failure_in(&result).or_else(|| logged.failures.first().cloned());
+                Self { result, logged, failure, is_unmigrated: false }
+            }
+            Ok(_) => failed("it has not run".to_owned(), false),
+            Err(error) => failed(error.to_string(), false),
+        }
+    }
+
+    /// Returns the effects that it plans, like an answer.
+    fn effects(&self) -> CommandResult {
+        let args = |json| serde_json::from_str::<Value>(json).unwrap_or_default();
+        let all =
+            self.logged.effects.iter().map(|it| serde_json::json!({ &*it.name: args(&it.args) }));
+        CommandResult::Done(all.collect::<Value>().to_string().into())
+    }
+
+    fn refusal(&self) -> Option<Refusal> {
+        if let CommandResult::Refused(why) = &self.result { Refusal::parse(why) } else { None }
+    }
+}
+
+/// Returns the error of a command that has raised an exception, or has taken too long.
+fn failure_in(result: &CommandResult) -> Option<String> {
+    let CommandResult::Refused(reason) = result else { return None };
+    let text = String::from_utf8_lossy(reason.strip_prefix(NOT_APPLIED.as_bytes())?);
+    // Its entry may be that of the trial.
+    Some(text.rsplit_once(" (at entry ").map_or(&*text, |(error, _)| error).to_owned())
+}
+
+/// How the versions have answered one command.
+#[derive(Default)]
+struct Calls {
+    has_new_result: bool,
+    /// A refusal of the new version, where the old one has a result.
+    new_refusal: Option<Refusal>,
+}
+
+pub(super) struct Findings {
+    pub(super) comparison: Comparison,
+    /// Why the new version could not migrate the data of an entry.
+    pub(super) unmigrated: Option<String>,
+    /// The commands at which the old version fails slowly. Events have no name.
+    hanging: BTreeSet<String>,
+    /// Entries that plan other effects, by the name of the first: their number, and the newest.
+    effects: BTreeMap<String, (usize, String)>,
+    calls: BTreeMap<String, Calls>,
+    /// The kinds of refusals in whose place the new version gives another, and that one.
+    replaced: BTreeMap<String, String>,
+    /// The kinds that the new version has given.
+    kinds: BTreeSet<String>,
+    /// For each function of the new version: the runs that have reached their end.
+    ends: BTreeMap<(Kind, String), u64>,
+}
+
+impl Findings {
+    pub(super) fn new(limit: Duration) -> Self {
+        Self {
+            comparison: Comparison::new(limit),
+            unmigrated: None,
+            hanging: BTreeSet::new(),
+            effects: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            replaced: BTreeMap::new(),
+            kinds: BTreeSet::new(),
+            ends: BTreeMap::new(),
+        }
+    }
+
+    /// The same commands run once more, on other data.
+    pub(super) fn begin_again(&mut self, limit: Duration) {
+        *self = Self { ends: std::mem::take(&mut self.ends), ..Self::new(limit) };
+    }
+
+    /// Whether the next of so many entries may run.
+    pub(super) fn goes_on(&mut self, left: usize) -> bool {
+        let is_late = self.comparison.time_left.is_zero();
+        self.comparison.late = if is_late { left } else { 0 };
+        !is_late && self.comparison.failure.is_none()
+    }
+
+    /// Returns the new version's migrations, if they have run, and about the time that they have taken.
+    pub(super) async fn compare(
+        &mut self,
+        [old, new]: &[Trial; 2],
+        subject: &Subject<'_>,
+    ) -> Option<(Bytes, Duration)> {
+        let Subject { logged_at, entry, .. } = *subject;
+        let is_command = entry.header.kind == EntryKind::Command;
+        let name =
+            Invocation::parse(&entry.command).ok().filter(|_| is_command).map_or("", |it| it.name);
+        (!self.hanging.contains(name)).then_some(())?;
+        let (began, first) = (Instant::now(), Outcome::of(old, subject).await);
+        // Such entries would use up the time, and so keep their own repair out.
+        if first.failure.is_some() && began.elapsed() > HANGS {
+            let what = if is_command { name } else { "timer" };
+            print(&format!(
+                "The old version fails slowly at entry {logged_at}, so no further {what} is compared.\n"
+            ));
+            self.hanging.insert(name.to_owned());
+            return None;
+        }
+        let (new_began, mut second) = (Instant::now(), Outcome::of(new, subject).await);
+        // On a busy machine, both versions are slow.
+        let extra = new_began.elapsed().saturating_sub(2 * (new_began - began));
+        let migrations = second.logged.migrations.take().map(|it| (it, extra));
+        // What the old version does differently in two runs does not count. It sees the clock change, too.
+        let is_same = (&first.result, first.effects(), &first.failure)
+            == (&second.result, second.effects(), &second.failure);
+        let again = if is_same { None } else { Some(Outcome::of(old, subject).await) };
+        let again = again.as_ref().unwrap_or(&first);
+        self.comparison.time_left = self.comparison.time_left.saturating_sub(began.elapsed());
+        self.comparison.first = logged_at;
+        let has_old_failed = first.failure.is_some() || again.failure.is_some();
+        match second.failure.take() {
+            Some(why) if second.is_unmigrated => self.unmigrated = Some(why),
+            Some(why) if !has_old_failed => {
+                let old =
+                    if is_command { first.result } else { CommandResult::Done("(works)".into()) };
+                let answers: [Result<_>; 2] = [Ok(vec![old]), Err(anyhow!(why))];
+                self.comparison.failure =
+                    Some(Failure::new(logged_at, std::slice::from_ref(entry), answers));
+            }
+            _ => {
+                self.note_effects(logged_at, [&first, again, &second]);
+                // The new version may be the repair for this very command.
+                if is_command
+                    && ![&first, again, &second]
+                        .iter()
+                        .any(|it| it.result == CommandResult::Skipped)
+                {
+                    self.note_answers(name, [&first, again, &second]);
+                    let old = [first.result.clone(), again.result.clone()];
+                    self.comparison.differences.add(logged_at, &entry.command, old, second.result);
+                }
+            }
+        }
+        migrations
+    }
+
+    fn note_effects(&mut self, index: u64, all @ [old, _, new]: [&Outcome; 3]) {
+        let [first, again, second] = all.map(Outcome::effects);
+        if let Some(effect) = old.logged.effects.first().or(new.logged.effects.first())
+            && without_noise(&first, &again, &second).is_some()
+        {
+            let (count, newest) = self.effects.entry(effect.name.clone()).or_default();
+            (*count, *newest) =
+                (*count + 1, format!("entry {index}\n{}", side_by_side(&Ok(first), &Ok(second))));
+        }
+    }
+
+    fn note_answers(&mut self, name: &str, [old, again, new]: [&Outcome; 3]) {
+        let is_done = |it: &Outcome| matches!(it.result, CommandResult::Done(_));
+        let calls = self.calls.entry(name.to_owned()).or_default();
+        calls.has_new_result |= is_done(new);
+        let Some(refusal) = new.refusal() else { return };
+        self.kinds.insert(refusal.error.clone());
+        if let Some(was) =
+            old.refusal().filter(|it| it.error != refusal.error && !is_of_interface(it))
+        {
+            self.replaced.insert(was.error, refusal.error);
+        } else if is_done(old)
+            && is_done(again)
+            && !calls.new_refusal.as_ref().is_some_and(is_of_interface)
+        {
+            calls.new_refusal = Some(refusal);
+        }
+    }
+
+    /// Adds the runs of this trial of the new version. Call it once, before the trial ends.
+    pub(super) async fn count_ends(&mut self, new: &Trial) {
+        let all = new.functions().await.unwrap_or_default().functions;
+        let timers: BTreeSet<_> =
+            all.iter().filter(|it| it.kind == Kind::Timer).map(|it| it.name.clone()).collect();
+        for it in all {
+            let Counts { calls, refusals, failures, .. } = it.counts;
+            // A workflow can call a timer's function, and that step counts as a command.
+            let is_timer = it.kind == Kind::Command && timers.contains(&it.name);
+            *self
+                .ends
+                .entry((if is_timer { Kind::Timer } else { it.kind }, it.name))
+                .or_default() += calls.saturating_sub(refusals + failures);
+        }
+    }
+
+    pub(super) fn ends_in_words(&self) -> String {
+        let reached = self
+            .ends
+            .iter()
+            .filter(|it| *it.1 > 0)
+            .map(|((_, name), count)| format!("{name} {count}"));
+        let (reached, mut untried) =
+            (reached.collect::<Vec<_>>().join(", "), BTreeMap::<_, Vec<_>>::new());
+        for ((kind, name), _) in self.ends.iter().filter(|it| *it.1 == 0) {
+            untried.entry(kind.word()).or_default().push(&**name);
+        }
+        let of_kind = |(kind, names): (&str, Vec<&str>)| match (kind, &names[..]) {
+            (_, [name]) => format!("the {kind} {name}"),
+            ("query", _) => format!("the queries {}", names.join(", ")),
+            _ => format!("the {kind}s {}", names.join(", ")),
+        };
+        let untried = untried.into_iter().map(of_kind).collect::<Vec<_>>().join("; ");
+        let reached = format!(
+            "Runs that reached their end: {}.\n",
+            if reached.is_empty() { "none" } else { &reached }
+        );
+        if untried.is_empty() {
+            reached
+        } else {
+            format!("{reached}Not tried: {untried}. Only your tests show that they work.\n")
+        }
+    }
+
+    /// Returns what would fail for the clients of the old version, or of the work that waits.
+    pub(super) fn breaks(&self, unfit: &[Unfit], failing: &[String]) -> Option<Objection> {
+        let refused = self.calls.iter().filter_map(|(name, it)| {
+            let Refusal { error, detail, .. } =
+                it.new_refusal.as_ref().filter(|why| is_of_interface(why) || !it.has_new_result)?;
+            let which = if it.has_new_result { "calls" } else { "each call" };
+            Some(format!("It refuses {which} of {name}: {error}: {detail}"))
+        });
+        let replaced = self.replaced.iter().filter(|(old, _)| !self.kinds.contains(*old));
+        let lines =
+            refused
+                .chain(replaced.map(|(old, new)| {
+                    format!("Its clients get the refusal {new} in place of {old}")
+                }))
+                .chain(
+                    self.comparison
+                        .differences
+                        .lost_fields()
+                        .map(|it| format!("Its answers lack the field `{it}`")),
+                )
+                .chain(failing.iter().map(|it| format!("It fails at {it}, as shown above")))
+                .chain(unfit.iter().map(|it| format!("It cannot run {}", waiting::in_words(it))));
+        let lines: Vec<_> =
+            lines.take(MAX_SHOWN).map(|it| format!("  {}\n", one_line(it.as_bytes()))).collect();
+        (!lines.is_empty()).then(|| Objection::Breaks(lines.concat()))
+    }
+}
+
+/// Whether the function or its parameters have changed, and not its rules.
+fn is_of_interface(refusal: &Refusal) -> bool {
+    [UNKNOWN_NAME, "InvalidArguments"].contains(&&*refusal.error)
+}
+
+impl fmt::Display for Findings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.comparison.fmt(f)?;
+        self.effects.values().take(MAX_SHOWN).try_for_each(|(count, newest)| {
+            let entries = if *count == 1 {
+                "1 entry plans".to_owned()
+            } else {
+                format!("{count} entries plan")
+            };
+            write!(f, "{entries} other effects, such as {newest}")
+        })
+    }
+}

@@ -1,0 +1,251 @@
+//! `upgrade`: brings a changed program, or a new Outrigger, into a running cluster.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`nodes`] | asks the nodes of this machine about the versions of their program |
+//! | [`history`], [`trial`], [`comparison`] | old commands; a version that runs them; both versions side by side |
+//! | [`dry_run`], [`findings`] | the same for tables, on the data that each command has met; what it has found, and has not tried |
+//! | [`differences`], [`waiting`] | groups the answers that differ; tries the timers and effects that wait |
+//! | [`objection`] | why a trial ends an upgrade; `--force` |
+//! | [`proof`] | replays the workflows that wait with the new version |
+//! | [`probe`] | `upgrade --check`, which an orchestrator runs after a start |
+//! | [`switch`] | offers a version, and waits until the cluster runs it |
+//! | [`deployed`] | the dry run and the switch as two steps, for `deploy` |
+//! | [`restart`] | restarts the nodes, for everything that is not a version |
+//! | [`snapshot`] | the snapshots of a restart, and of `save` |
+//! | [`check`] | `outrigger check`, which tries a program without a cluster |
+//! | [`level`] | `outrigger level`, which keeps the way back to the previous Outrigger open |
+
+pub(crate) mod check;
+mod comparison;
+pub(crate) mod deployed;
+mod differences;
+mod dry_run;
+mod findings;
+mod history;
+pub(crate) mod level;
+pub(crate) mod nodes;
+mod objection;
+mod probe;
+mod proof;
+mod restart;
+mod snapshot;
+mod switch;
+pub(crate) mod trial;
+mod waiting;
+
+use std::convert::Infallible;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use clap::Args;
+use protocol::machine::versions::Version;
+
+use self::comparison::Terms;
+use self::nodes::Change;
+pub(crate) use self::snapshot::{client_at, take_snapshot};
+use self::switch::Outcome;
+use protocol::client::operator::{Operator, Request};
+use raft_client::Options;
+
+use crate::base::output::print;
+use crate::base::waiting::runtime;
+use crate::supervisor::commands::{self, ClusterArgs};
+use crate::supervisor::control::{Description, RunningSupervisor};
+use crate::supervisor::readiness;
+
+/// Longest time to wait for a node whose state machine does not catch up.
+const STALL_LIMIT: Duration = Duration::from_mins(2);
+const INTERVAL: Duration = Duration::from_millis(50);
+
+/// Arguments of `outrigger upgrade`.
+#[derive(Args, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
+pub(crate) struct Upgrade {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    /// Only show what the new version would do with recent commands, and waiting timers and effects
+    #[arg(long, conflicts_with = "program")]
+    dry_run: bool,
+    /// For a probe after a start: fail unless `health --rollout` passes. If the files have changed, go on
+    /// as with --dry-run
+    #[arg(long, conflicts_with_all = ["dry_run", "recompute", "program"])]
+    check: bool,
+    /// Switch although the dry run objects. The log says who did it. The new version must still start on
+    /// each node, and load the state
+    #[arg(long, conflicts_with_all = ["dry_run", "check", "recompute", "program"])]
+    force: bool,
+    /// How long the dry run compares commands [default: 1m]
+    #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with_all = ["recompute", "program"])]
+    trial_time: Option<Duration>,
+    /// Do not save the state first. The new program then runs the commands since the last snapshot
+    /// again, and its rules decide their results. For an old program that cannot run
+    #[arg(long, visible_alias = "no-snapshot")]
+    recompute: bool,
+    /// New program and arguments, for a cluster of `outrigger dev`. Omit them if only the files of
+    /// the program have changed
+    #[arg(last = true, value_name = "PROGRAM")]
+    program: Vec<String>,
+}
+
+pub(crate) fn parse_time(text: &str) -> Result<Duration> {
+    let time = humantime::parse_duration(text)?;
+    ensure!(!time.is_zero(), "a dry run needs some time. To pass it, use --force");
+    Ok(time)
+}
+
+pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
+    let mut found = upgrade.cluster.find()?;
+    runtime()?.block_on(async {
+        if upgrade.check {
+            return probe::run(&found.description, upgrade.terms()).await.map(|()| ExitCode::SUCCESS);
+        }
+        // Otherwise they would count as broken, and their state would not be saved.
+        readiness::wait_for_starting(&found.description).await;
+        let cluster = found.description.clone();
+        let upgrading = async {
+            if upgrade.program.is_empty() {
+                upgrade.to_present_files(&mut found).await
+            } else {
+                upgrade.to_other_command(&mut found).await
+            }
+        };
+        tokio::select! {
+            done = upgrading => done.map(|()| ExitCode::SUCCESS),
+            never = accept_results(&cluster), if upgrade.recompute && !upgrade.dry_run => match never {},
+        }
+    })
+}
+
+/// Does what `outrigger recompute` does, whenever the cluster waits for that.
+async fn accept_results(cluster: &Description) -> Infallible {
+    let Options { credentials, connect_timeout, .. } = cluster.client_options();
+    loop {
+        if let Some((leader, _)) = raft_client::Client::new(cluster.client_options()).leader().await
+            && let Ok(leader) =
+                Operator::connect(&leader, credentials.as_ref(), 0, connect_timeout).await
+            && leader.call(&Request::Recompute { unchecked: false }, STALL_LIMIT).await == Ok(true)
+        {
+            print("Old commands give other results now. They are accepted (--recompute).\n");
+            // The other copies are restored from the accepted one.
+            tokio::time::sleep(STALL_LIMIT).await;
+        }
+        tokio::time::sleep(5 * INTERVAL).await;
+    }
+}
+
+/// Upgrades after a file of the program was saved. Restarts no node.
+pub(crate) async fn upgrade_saved(cluster: &Description) -> Result<()> {
+    let Some(change) = Change::read(cluster).await? else {
+        bail!("the cluster has no version of the program yet. `outrigger status --all` says why");
+    };
+    if change.needs_switch() {
+        let tried =
+            dry_run::show(cluster, &change, Terms { is_of_author: true, ..Terms::default() }).await;
+        tried.map_err(|objection| objection.into_error(change.old))?;
+        return switch::run(cluster, &change, false, "restore the files").await.map(drop);
+    }
+    // This withdraws the offer of other files.
+    for node in &change.nodes {
+        node.offer(change.new, false).await?;
+    }
+    print(&unchanged(change.old));
+    Ok(())
+}
+
+impl Upgrade {
+    async fn to_present_files(&self, found: &mut RunningSupervisor) -> Result<()> {
+        match Change::read(&found.description).await? {
+            Some(change) if change.needs_switch() || self.recompute && change.is_any_down() => {
+                return self.switch(found, &change).await;
+            }
+            Some(change) => {
+                print(&unchanged(change.old));
+                if self.dry_run {
+                    proof::show_old_ways(&found.description, &change).await;
+                }
+            }
+            None if self.dry_run => {
+                print("No running node here keeps versions of a program. Nothing is compared.\n");
+            }
+            None => {}
+        }
+        if self.dry_run {
+            print("Without --dry-run, the nodes are restarted one after the other.\n");
+            return Ok(());
+        }
+        restart::one_by_one(found, &[], !self.recompute).await
+    }
+
+    async fn switch(&self, found: &mut RunningSupervisor, change: &Change) -> Result<()> {
+        if self.recompute {
+            comparison::show_recomputed(change).await?;
+        } else if change.old != change.new
+            && let Err(objection) = dry_run::show(&found.description, change, self.terms()).await
+        {
+            if !self.force {
+                return Err(objection.into_error(change.old));
+            }
+            objection.overrule(&found.description, change).await?;
+        }
+        if self.dry_run {
+            print("Nothing was changed (--dry-run).\n");
+            return Ok(());
+        }
+        let way_back = if probe::brakes(&found.description, change).await.is_some_and(|it| it.1) {
+            format!("{} rollback{}", commands::invoked_as(), self.cluster.as_flag())
+        } else {
+            format!("restore the files, and run `{}` again", self.as_command())
+        };
+        let outcome = switch::run(&found.description, change, self.recompute, &way_back).await?;
+        if !restart::has_old_executable(&found.description) {
+            return Ok(());
+        }
+        // After a restart, the node would offer the version without `recompute`.
+        if outcome == Outcome::Waits && self.recompute {
+            print("Outrigger was replaced, too. After the switch, run `upgrade` here again.\n");
+            return Ok(());
+        }
+        print("Outrigger was replaced, too, so the nodes are restarted.\n");
+        restart::one_by_one(found, &[], !self.recompute).await
+    }
+
+    async fn to_other_command(&self, found: &mut RunningSupervisor) -> Result<()> {
+        let before = nodes::ask_all(&found.description).await;
+        let old = before.iter().find_map(|node| node.program.cluster);
+        let old_command = found.description.nodes.first().map(|node| node.program.join(" "));
+        // The nodes may run in another directory than this command.
+        let program = commands::with_paths(&self.program);
+        restart::one_by_one(found, &program, !self.recompute).await?;
+        let change = Change::read(&found.description).await?;
+        // The nodes may have switched by themselves, when the last one started.
+        let change = change.map(|change| Change { old: old.unwrap_or(change.old), ..change });
+        let Some(change) = change.filter(Change::needs_switch) else { return Ok(()) };
+        if self.recompute {
+            comparison::show_recomputed(&change).await?;
+        } else {
+            print(
+                "A new command gets no dry run: no old command, timer or effect was tried with it.\n",
+            );
+        }
+        let way_back = format!("{} -- {}", self.as_command(), old_command.unwrap_or_default());
+        switch::run(&found.description, &change, self.recompute, &way_back).await.map(drop)
+    }
+
+    fn terms(&self) -> Terms {
+        Terms {
+            limit: self.trial_time.unwrap_or(Terms::default().limit),
+            is_forced: self.force,
+            is_of_author: false,
+        }
+    }
+
+    fn as_command(&self) -> String {
+        format!("{} upgrade{}", commands::invoked_as(), self.cluster.as_flag())
+    }
+}
+
+fn unchanged(version: Version) -> String {
+    format!("The files of the program have the cluster's version, {version}.\n")
+}

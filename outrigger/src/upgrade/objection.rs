@@ -1,0 +1,112 @@
+//! Why a trial ends an upgrade, and how an operator passes it.
+
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use protocol::client::operator::{Operator, Request};
+use protocol::internal::this_user;
+use protocol::machine::versions::Version;
+use raft_client::Options;
+
+use super::differences::commands;
+use super::nodes::{Change, unusable};
+use crate::base::output::print;
+use crate::supervisor::control::Description;
+
+/// Longest wait for the entry that names the operator.
+const NOTE_LIMIT: Duration = Duration::from_secs(20);
+
+/// The first line of each says enough for the log.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Objection {
+    /// Where the old version answers. `shown` has the command and both answers.
+    #[error("the new version fails at {entries}")]
+    Fails { entries: String, shown: String },
+    #[error("the time of the dry run ran out after {} of {}", .compared, commands(*.all))]
+    OutOfTime { compared: usize, all: usize },
+    /// It does not start, or cannot take over a state.
+    #[error("the new version {0}")]
+    Unusable(String),
+    /// With what to do about it.
+    #[error("{0}")]
+    Workflows(String),
+    /// Only with the edition. Each line has something that works today, and would no longer.
+    #[error("the new version breaks what works today:\n{0}")]
+    Breaks(String),
+    #[error("{0}")]
+    NoRoom(String),
+    #[error("cannot read the old commands of {node}: {reason}")]
+    Unreadable { node: String, reason: String },
+}
+
+impl Objection {
+    /// Adds what to do. `old` is the cluster's version.
+    pub(super) fn into_error(self, old: Version) -> anyhow::Error {
+        match self {
+            Self::Fails { .. } => {
+                let fault = format!(
+                    "{self}, as shown above.\nIt must answer or refuse every command. If the dry run is \
+                     wrong, `upgrade --force` passes it."
+                );
+                unusable(&fault, old)
+            }
+            Self::OutOfTime { .. } => anyhow!(
+                "{self}. That is too little to judge the new version.\nThe cluster keeps version {old}. \
+                 Give the dry run more time with `upgrade --trial-time 10m`, or pass it with `upgrade --force`."
+            ),
+            Self::Unusable(_) => unusable(&self.to_string(), old),
+            Self::Workflows(_) => anyhow!("{self}\nThe cluster keeps version {old}."),
+            Self::Breaks(_) => anyhow!(
+                "{self}The cluster keeps version {old}. If something was renamed, keep its stable name, as \
+                 docs/write/refactoring.md shows. If you mean it, `upgrade --force` passes it."
+            ),
+            Self::NoRoom(_) => anyhow!("{self}. Nothing was changed"),
+            Self::Unreadable { .. } => anyhow!("{self}. Nothing was changed. Run `upgrade` again"),
+        }
+    }
+
+    /// Returns the text for those who have not seen the output, unless a repetition is as good as this trial.
+    pub(super) fn lasting(&self) -> Option<String> {
+        match self {
+            Self::Fails { shown, .. } => Some(format!("{self}:\n{}", shown.trim_end())),
+            Self::OutOfTime { .. } => Some(format!(
+                "{self}. On this node, run `outrigger upgrade --trial-time 10m`, or `outrigger upgrade --force`"
+            )),
+            Self::Workflows(_) | Self::Breaks(_) => Some(self.to_string()),
+            Self::Unusable(_) | Self::NoRoom(_) | Self::Unreadable { .. } => None,
+        }
+    }
+
+    /// Writes into the log who passes this objection.
+    pub(super) async fn overrule(&self, cluster: &Description, change: &Change) -> Result<()> {
+        let text = self.to_string();
+        print(&format!("The dry run objects: {}\n", text.trim_end()));
+        let objection = text.lines().next().unwrap_or_default().trim_end_matches(':').to_owned();
+        let request = Request::ForceUpgrade { version: change.new, user: this_user(), objection };
+        let Options { credentials, timeout, .. } = cluster.client_options();
+        let mut failure = String::new();
+        for node in &change.nodes {
+            let noted = async {
+                let endpoint = node.description.endpoint();
+                let node = Operator::connect(&endpoint, credentials.as_ref(), 0, timeout).await?;
+                node.call::<u64>(&request, NOTE_LIMIT).await
+            };
+            match noted.await {
+                Ok(index) => {
+                    print(&format!("It is passed (--force). Entry {index} of the log says so.\n"));
+                    return Ok(());
+                }
+                Err(error) => failure = format!("{}: {error}", node.name()),
+            }
+        }
+        // The new version may be what lets the cluster answer again.
+        if change.nodes.iter().any(|node| node.status.poison_index > 0) {
+            print(&format!("It is passed (--force), but the log may not say so. {failure}\n"));
+            return Ok(());
+        }
+        Err(anyhow!(
+            "cannot write into the log who passes the dry run. {failure}\nThe cluster keeps version {}.",
+            change.old
+        ))
+    }
+}

@@ -1,0 +1,116 @@
+//! Lets the new version replay all workflows that wait, and tells the nodes how far that has gone.
+
+use std::fmt::Write;
+
+use protocol::internal::WORKFLOWS_LEVEL;
+use protocol::internal::proof::Proof;
+use protocol::level::Level;
+use protocol::machine::tables::SQL_QUERY;
+use protocol::machine::versions::Version;
+use raft_client::{Client, Error};
+use serde_json::json;
+use state_machine::internal::note_trial;
+
+use super::comparison;
+use super::nodes::Change;
+use super::objection::Objection;
+use super::trial::Trial;
+use crate::base::output::print;
+use crate::supervisor::control::Description;
+
+const ADVICE: &str = "If the steps have changed, keep the old way for the workflows that have passed this place: put the new steps under an `if` with the condition
+
+    flow.changed(\"a-name-for-this-change\")
+
+and the old steps under its `else`. If you have deleted such an `if`, it is still needed. Or let a workflow rest with `outrigger workflows park ID`. With `upgrade --force`, those that do not fit fail, and are kept.";
+
+/// Prints what the proof has found. The trial has the state after this `entry`, at this `level`.
+pub(super) async fn run(
+    trial: &Trial,
+    change: &Change,
+    (entry, level): (u64, Level),
+    is_forced: bool,
+) -> Result<(), Objection> {
+    if level < WORKFLOWS_LEVEL {
+        return Ok(());
+    }
+    let verdict = match trial.prove().await {
+        Ok(Proof { count, unfit, first_unfit: Some((workflow, why)), .. }) => {
+            Err(Objection::Workflows(format!(
+                "{unfit} of {count} waiting workflows do not fit the new version. The first of them:\n  {workflow}: {why}\n{ADVICE}"
+            )))
+        }
+        Ok(proof) => {
+            print(&describe(&proof));
+            Ok(())
+        }
+        Err(fault) => {
+            Err(Objection::Workflows(format!("the waiting workflows cannot be proven: {fault}")))
+        }
+    };
+    let entry = match verdict {
+        Ok(()) => Some(entry),
+        Err(_) if is_forced => None,
+        Err(_) => Some(0),
+    };
+    for node in &change.nodes {
+        if let Err(error) = note_trial(&node.description.directory, change.new, entry) {
+            print(&format!(
+                "If {} leads at the switch, writes wait while it replays all workflows: {error}\n",
+                node.name()
+            ));
+        }
+    }
+    verdict
+}
+
+/// Prints which changes of the cluster's own version are still needed. It says nothing if it cannot find that out.
+pub(super) async fn show_old_ways(cluster: &Description, change: &Change) {
+    let query =
+        format!("{SQL_QUERY} {}", json!({ "sql": "SELECT 1 FROM outrigger_workflows LIMIT 1" }));
+    let answer = Client::new(cluster.client_options()).query(query.into()).await;
+    if answer.is_ok_and(|it| {
+        serde_json::from_slice::<serde_json::Value>(&it.result)
+            .is_ok_and(|it| it["rows"] != json!([]))
+    }) && let Some(trial) = Box::pin(comparison::load_present(cluster, change)).await
+    {
+        print(&trial.prove().await.map(|it| describe_old_ways(&it)).unwrap_or_default());
+        trial.end().await;
+    }
+}
+
+fn describe(proof @ Proof { count, .. }: &Proof) -> String {
+    let text = match count {
+        0 => String::new(),
+        1 => "The waiting workflow reaches the same wait with the new version.\n".to_owned(),
+        _ => format!("All {count} waiting workflows reach the same wait with the new version.\n"),
+    };
+    text + &describe_old_ways(proof)
+}
+
+fn describe_old_ways(Proof { old_ways, .. }: &Proof) -> String {
+    let mut text = String::new();
+    for (name, changes) in old_ways {
+        for (change, count) in changes {
+            let verdict = match count {
+                0 => "no running workflow takes the old way. Unless a failed or parked one does, you can delete it".to_owned(),
+                1 => "1 workflow still takes the old way".to_owned(),
+                _ => format!("{count} workflows still take the old way"),
+            };
+            let _ = writeln!(text, "  {name}, changed({change:?}): {verdict}.");
+        }
+    }
+    text
+}
+
+/// Whether the cluster no longer has to prove this version. If that proof fails, the cluster goes back.
+pub(super) async fn has_passed_switch(client: &Client, version: Version) -> bool {
+    let sql = "SELECT 1 FROM outrigger_facts WHERE version <> ? AND EXISTS (SELECT 1 FROM outrigger_workflows WHERE state = 'running')";
+    let args = json!({ "sql": sql, "values": [version.to_string()] });
+    match client.query(format!("{SQL_QUERY} {args}").into()).await {
+        Ok(answer) => serde_json::from_slice::<serde_json::Value>(&answer.result)
+            .is_ok_and(|it| it["rows"] == json!([])),
+        // Below level 12, there is no such table.
+        Err(error) => matches!(error, Error::Refused(_)),
+    }
+}
