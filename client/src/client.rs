@@ -117,7 +117,7 @@ impl Client {
                 Err(Error::Refused(Refusal::SessionExpired { .. })) => self.sessions.forget(id),
                 outcome => {
                     if outcome.is_ok() {
-                        session.mark_used(sent);
+                        session.note_use(sent);
                     }
                     return outcome;
                 }
@@ -297,7 +297,7 @@ impl Client {
         let opened = self.retrier.retry(deadline, ask).await;
         // The command itself was not sent yet, so it cannot have been applied.
         let opened = opened.map_err(FailedRequest::into_not_applied_error)?;
-        session.mark_used(sent);
+        session.note_use(sent);
         renewal::begin(
             session,
             &self.retrier,

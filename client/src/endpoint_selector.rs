@@ -57,7 +57,7 @@ impl EndpointSelector {
     }
 
     /// Stops preferring an endpoint that failed, and continues the search after it.
-    pub(crate) fn mark_failed(&mut self, endpoint: &Endpoint) {
+    pub(crate) fn note_failure(&mut self, endpoint: &Endpoint) {
         if self.preferred.as_ref() == Some(endpoint) {
             self.preferred = None;
         }
@@ -101,8 +101,8 @@ mod tests {
         assert_eq!(pick(&selector, &[]), Some(endpoint(1)));
         assert_eq!(pick(&selector, &[1]), Some(endpoint(2)));
         assert_eq!(pick(&selector, &[1, 2, 3]), None);
-        selector.mark_failed(&endpoint(1));
-        selector.mark_failed(&endpoint(2));
+        selector.note_failure(&endpoint(1));
+        selector.note_failure(&endpoint(2));
         assert_eq!(pick(&selector, &[]), Some(endpoint(3)));
         assert_eq!(pick(&selector, &[3]), Some(endpoint(1)));
     }
@@ -111,7 +111,7 @@ mod tests {
     fn repeated_failure_of_an_endpoint_advances_once() {
         let mut selector = selector(&[1, 2, 3]);
         for _ in 0..16 {
-            selector.mark_failed(&endpoint(1));
+            selector.note_failure(&endpoint(1));
         }
         assert_eq!(pick(&selector, &[]), Some(endpoint(2)));
     }
@@ -122,7 +122,7 @@ mod tests {
         selector.set_leader(&endpoint(9));
         assert_eq!(pick(&selector, &[]), Some(endpoint(9)));
         assert_eq!(pick(&selector, &[9]), Some(endpoint(1)));
-        selector.mark_failed(&endpoint(9));
+        selector.note_failure(&endpoint(9));
         assert_eq!(pick(&selector, &[]), Some(endpoint(1)));
         assert_eq!(pick(&selector, &[1]), Some(endpoint(9)));
     }
@@ -131,7 +131,7 @@ mod tests {
     fn endpoint_that_answered_is_preferred() {
         let mut selector = selector(&[1, 2]);
         selector.prefer(&endpoint(2));
-        selector.mark_failed(&endpoint(1));
+        selector.note_failure(&endpoint(1));
         assert_eq!(pick(&selector, &[]), Some(endpoint(2)));
         selector.set_leader(&endpoint(1));
         selector.prefer(&endpoint(2));
@@ -143,7 +143,7 @@ mod tests {
         let mut selector = selector(&[1, 2]);
         for port in 100..1000 {
             selector.add(&endpoint(port));
-            selector.mark_failed(&endpoint(port));
+            selector.note_failure(&endpoint(port));
         }
         assert_eq!(selector.known.len(), 2 + MAX_LEARNED);
         assert_eq!(selector.known[..2], [endpoint(1), endpoint(2)]);

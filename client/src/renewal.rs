@@ -39,7 +39,7 @@ async fn keep_alive(session: Weak<Session>, retrier: Weak<Retrier>, id: u64, ttl
         match change(&retrier, id, SessionChange::Renew, sent + ttl).await {
             Ok(()) => {
                 let Some(session) = session.upgrade() else { return };
-                session.mark_used(sent);
+                session.note_use(sent);
             }
             Err(FailedRequest { refusal: Some(Refusal::SessionExpired { .. }), .. }) => {
                 // The next command gets the same error and opens a new session.
@@ -80,7 +80,7 @@ mod tests {
         let endpoint = silent.local_addr().unwrap().to_string().parse().unwrap();
         let retrier = Arc::new(Retrier::new(Options::new(vec![endpoint])));
         let session = Arc::<Session>::default();
-        session.mark_used(Instant::now().checked_sub(TTL).unwrap());
+        session.note_use(Instant::now().checked_sub(TTL).unwrap());
         begin(&session, &retrier, 7, TTL);
         let (_connection, _) = timeout(PATIENCE, silent.accept()).await.unwrap().unwrap();
         assert!(Arc::strong_count(&retrier) > 1, "the renewal is running");

@@ -350,7 +350,7 @@ impl<'a> RetryLoop<'a> {
     /// Returns the endpoint for the next attempt. Endpoints that have not answered come last.
     fn next_endpoint(&mut self) -> Endpoint {
         for silent in &self.open {
-            self.retrier.selector().mark_failed(silent);
+            self.retrier.selector().note_failure(silent);
         }
         let endpoint = self.untried().unwrap_or_else(|| {
             self.tried.clear();
@@ -382,7 +382,7 @@ impl<'a> RetryLoop<'a> {
             Next::Pause => return Ok(self.backoff.pause(&mut rand::rng())),
             Next::Exclude(refusal) => {
                 warn!(%endpoint, reason = %refusal, "endpoint excluded");
-                self.retrier.selector().mark_failed(endpoint);
+                self.retrier.selector().note_failure(endpoint);
                 self.excluded.insert(endpoint.clone(), refusal.clone());
                 let useless = self.excluded.keys().cloned().collect();
                 if self.retrier.selector().pick(&useless).is_none() {
@@ -391,7 +391,7 @@ impl<'a> RetryLoop<'a> {
             }
             Next::OtherNode(hint) => {
                 self.tried.insert(endpoint.clone());
-                self.retrier.selector().mark_failed(endpoint);
+                self.retrier.selector().note_failure(endpoint);
                 if let Some(leader) = hint {
                     self.retrier.selector().set_leader(&leader);
                 }

@@ -74,7 +74,7 @@ impl Session {
 
     /// Records that a request sent at this time succeeded. The cluster counts it as a use of the
     /// session.
-    pub(crate) fn mark_used(&self, sent: Instant) {
+    pub(crate) fn note_use(&self, sent: Instant) {
         let mut used = lock(&self.used);
         *used = (*used).max(Some(sent));
     }

@@ -801,8 +801,8 @@ _MAX_EFFECTS = 10_000
 _TIMERS_PER_ENTRY = 1000
 _FAILURES_PER_ENTRY = 10
 _MAX_ITEM_BYTES = 1 << 16
-_TRAILER_MARK = b'["outrigger-agenda-1",'
-_LAST_LINE_BYTES = len(_TRAILER_MARK) + 22
+_TRAILER_NAME = b'["outrigger-agenda-1",'
+_LAST_LINE_BYTES = len(_TRAILER_NAME) + 22
 _CAREFUL_RUNS = 16  # One bug often fails many timers. A copy is cheaper than a rebuild.
 _MAX_NOTES = 5000  # Failures in one answer, and refusals.
 _compact = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
@@ -976,7 +976,7 @@ class _Agenda:
             (timers if type(item) is list else effects).append(item)
         effects.sort(key=lambda item: _position(item["id"]))
         lines = b"\n%s\n" % _compact({"timers": timers, "effects": effects}).encode()
-        return b"%s%s%20d]\n" % (lines, _TRAILER_MARK, len(lines))
+        return b"%s%s%20d]\n" % (lines, _TRAILER_NAME, len(lines))
 
 
 def _id_of(work: Any) -> str:
@@ -1016,8 +1016,8 @@ def _trailer_start(file: str) -> int | None:
     with open(file, "rb") as saved:
         saved.seek(size)
         line = saved.read()
-    length = line[len(_TRAILER_MARK):-2].lstrip(b" ")
-    is_trailer = line.startswith(_TRAILER_MARK) and line.endswith(b"]\n") and length.isdigit()
+    length = line[len(_TRAILER_NAME):-2].lstrip(b" ")
+    is_trailer = line.startswith(_TRAILER_NAME) and line.endswith(b"]\n") and length.isdigit()
     return size - int(length) if is_trailer and int(length) <= size else None
 
 

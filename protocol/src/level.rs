@@ -43,7 +43,7 @@ pub const SOUND_TABLES: Level = 8;
 /// The key-value store is the same up to this level, whichever level it names.
 pub const FIRST_OF_STORE: Level = 2;
 
-const MARK: &str = "+level.";
+const SUFFIX: &str = "+level.";
 
 /// What a node says about levels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ pub fn store_version() -> String {
 
 /// Returns a version that names the level of this build, too.
 pub fn added_to(version: &str) -> String {
-    format!("{version}{MARK}{KNOWN}")
+    format!("{version}{SUFFIX}{KNOWN}")
 }
 
 /// Returns why a command is refused.
@@ -81,7 +81,7 @@ pub fn of_store(version: &str) -> Level {
 
 /// Returns the level that a version names. State machines that name none know level 1.
 pub fn named_in(version: &str) -> Level {
-    let level = version.rsplit_once(MARK).and_then(|(_, rest)| rest.split('+').next());
+    let level = version.rsplit_once(SUFFIX).and_then(|(_, rest)| rest.split('+').next());
     level.and_then(|level| level.parse().ok()).unwrap_or(1)
 }
 

@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+const BOM: &[u8] = "\u{feff}".as_bytes();
 
 /// Reads a file of at most `max_bytes`. A line that begins with `#` can have any encoding.
 ///
@@ -63,7 +63,7 @@ fn normalize(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
     let line_end = if bytes.contains(&b'\n') { b'\n' } else { b'\r' };
     let lines = bytes.split(|byte| *byte == line_end).map(|mut line| {
         // Files that were joined with `cat` have marks in the middle.
-        while let Some(rest) = line.strip_prefix(BYTE_ORDER_MARK).or(line.strip_suffix(b"\r")) {
+        while let Some(rest) = line.strip_prefix(BOM).or(line.strip_suffix(b"\r")) {
             line = rest;
         }
         line

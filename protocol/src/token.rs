@@ -28,7 +28,7 @@ pub const MAX_TOKEN_BYTES: usize = 4096;
 const MAX_ADDRESSES: usize = 9;
 const DAY_S: u64 = 86_400;
 /// The last byte of a token with the role `monitor`.
-const MONITOR_MARK: u8 = 1;
+const MONITOR_FLAG: u8 = 1;
 
 /// Rights of a client. Each role includes the roles before it.
 #[derive(
@@ -95,7 +95,7 @@ struct Holder {
     /// In milliseconds since 1970. The revocation of a name spares later tokens.
     made_ms: u64,
     limits: Limits,
-    /// It sees only metrics and health. The text form has [`MONITOR_MARK`] for that.
+    /// It sees only metrics and health. The text form has [`MONITOR_FLAG`] for that.
     #[serde(skip)]
     is_monitor: bool,
 }
@@ -357,7 +357,7 @@ impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut bytes = encode(self);
         bytes.extend(self.holder.iter().flat_map(encode));
-        bytes.extend(self.is_monitor().then_some(MONITOR_MARK));
+        bytes.extend(self.is_monitor().then_some(MONITOR_FLAG));
         f.write_str(&BASE64_URL_SAFE_NO_PAD.encode(bytes))
     }
 }
@@ -374,8 +374,8 @@ impl FromStr for Token {
         let (token, rest): (Self, _) = postcard::take_from_bytes(&bytes).or(Err(MalformedToken))?;
         match postcard::take_from_bytes::<Box<Holder>>(rest) {
             _ if rest.is_empty() => Ok(token),
-            Ok((mut holder, mark @ ([] | [MONITOR_MARK]))) if check_name(&holder.name).is_ok() => {
-                holder.is_monitor = !mark.is_empty();
+            Ok((mut holder, flag @ ([] | [MONITOR_FLAG]))) if check_name(&holder.name).is_ok() => {
+                holder.is_monitor = !flag.is_empty();
                 Ok(Self { holder: Some(holder), ..token })
             }
             Ok(_) | Err(_) => Err(MalformedToken),
@@ -414,13 +414,13 @@ mod tests {
 
     /// Earlier releases take no byte after the name and the limits.
     #[test]
-    fn monitor_does_not_become_a_reader_without_its_mark_or_with_another_name() {
+    fn monitor_does_not_become_a_reader_without_its_flag_or_with_another_name() {
         let keys = ClusterKeys::random();
         let token: Token = Token::monitor(&keys, "m", HOUR).unwrap().to_string().parse().unwrap();
         assert!(token.is_monitor() && token.grant(&keys).is_some());
         assert_eq!(token.check(&keys), None);
         let mut bytes = BASE64_URL_SAFE_NO_PAD.decode(token.to_string()).unwrap();
-        assert_eq!(bytes.pop(), Some(MONITOR_MARK));
+        assert_eq!(bytes.pop(), Some(MONITOR_FLAG));
         for cut in [bytes, encode(&token)] {
             let cut: Token = BASE64_URL_SAFE_NO_PAD.encode(cut).parse().unwrap();
             assert_eq!((cut.is_monitor(), cut.grant(&keys)), (false, None));

@@ -27,8 +27,8 @@ from ._values import Values
 
 MAX_BYTES = 256 << 10  # The node's limit for a value.
 NOTES = "outrigger.exact"  # No argument has this name.
-_MARK = b'"%b":' % NOTES.encode()  # Within a text of JSON, the quotes would be escaped.
-_WRAPPED = b"{" + _MARK
+_NOTES_KEY = b'"%b":' % NOTES.encode()  # Within a text of JSON, the quotes would be escaped.
+_WRAPPED = b"{" + _NOTES_KEY
 _FAILURES = (TypeError, ValueError, OverflowError, Refused, msgspec.MsgspecError)
 _UNEQUAL = "a value would arrive as another value. Send it in a simpler type"
 _carriers: dict[Any, Function] = {}
@@ -53,8 +53,8 @@ class _Draft:
     notes: _Notes
     losses: list[str]
 
-    def json(self, is_marked: bool) -> bytes:
-        return encode({**self.members, NOTES: self.notes} if is_marked or self.notes != _NO_NOTES else self.members)
+    def json(self, needs_notes: bool) -> bytes:
+        return encode({**self.members, NOTES: self.notes} if needs_notes or self.notes != _NO_NOTES else self.members)
 
 
 def write_args(function: Function, args: tuple[Any, ...], kwargs: dict[str, Any], rules: Values,
@@ -149,7 +149,7 @@ def has_args(function: Function, args: tuple[Any, ...], kwargs: dict[str, Any], 
 
 def begins_with(json: bytes, args: bytes) -> bool:
     """Whether the stored arguments are these bytes, and notes."""
-    return json.startswith(args[:-1] + (_MARK if args == b"{}" else b"," + _MARK))
+    return json.startswith(args[:-1] + (_NOTES_KEY if args == b"{}" else b"," + _NOTES_KEY))
 
 
 def write_result(function: Function, result: Any, rules: Values, is_shown: bool = False) -> bytes:
@@ -249,7 +249,7 @@ def _choose(function: Function, sent: dict[str, Any], rules: Values,
             return _without_loss(function, _draft(function, sent, False))
         raise
     found = _compare(function, sent, read)
-    is_needed = bool(found.fixes or _has_mark(json) or _left_out(function, sent, False))
+    is_needed = bool(found.fixes or _has_notes(json) or _left_out(function, sent, False))
     if not (is_needed or found.losses):
         return json
     chosen: bytes | _Draft = json
@@ -328,16 +328,16 @@ def _alone(carrier: Function, found: bytes | _Draft) -> bytes:
     if isinstance(found, bytes):
         return found
     [json] = map(bytes, found.members.values())
-    is_plain = found.notes == _NO_NOTES and not (carrier.is_ambiguous or _has_mark(json))
+    is_plain = found.notes == _NO_NOTES and not (carrier.is_ambiguous or _has_notes(json))
     return json if is_plain else encode({NOTES: found.notes, **found.members})
 
 
-def _has_mark(json: bytes) -> bool:
-    return json.startswith(b"{") and _MARK in json
+def _has_notes(json: bytes) -> bool:
+    return json.startswith(b"{") and _NOTES_KEY in json
 
 
 def _split(json: bytes) -> tuple[dict[str, msgspec.Raw], _Notes | None]:
-    if _has_mark(json) and NOTES in (members := read_members(json)):
+    if _has_notes(json) and NOTES in (members := read_members(json)):
         return members, _read_notes(members.pop(NOTES))
     return {}, None
 

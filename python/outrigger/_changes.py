@@ -1,7 +1,7 @@
 """Decides what a table becomes when its model has changed.
 
 The table gets all that its model declares. What only the table has stays, because a person may
-have written it, unless it has the mark of a model, or the model has something else in its place.
+have written it, unless it has the comment of a model, or the model has something else in its place.
 """
 
 from __future__ import annotations
@@ -73,12 +73,12 @@ def _merge_columns(change: Change, model: Table, has_other_type: Callable[[Colum
             change.needs_rebuild = True
             continue
         is_changed = not is_same_type(old, new) and has_other_type(old)
-        if old.mark:
+        if old.comment:
             is_changed |= kind_of(old) != kind_of(new) or not {*members(old)} <= {*members(new)}
         if is_changed or old.type.upper().partition("(")[0].strip() in _FOREIGN_TYPES:
             change.converted.append(key)
         else:
-            new = dataclasses.replace(old, mark=new.mark)
+            new = dataclasses.replace(old, comment=new.comment)
         change.new.columns[key] = new
         change.needs_rebuild |= is_changed
     for key, new in model.columns.items():
@@ -99,8 +99,8 @@ def _merge_clauses(change: Change, model: Table, keys: Mapping[str, tuple[str, .
         # A clause that says no more than the model follows the model from now on.
         has_more = same.details != wanted.details or same.kind in ("PRIMARY", "UNIQUE")
         if has_more and (same.owner is None or same.owner in new.columns):
-            is_marked = wanted.is_marked and same.details == wanted.details
-            wanted = dataclasses.replace(same, is_marked=is_marked)
+            has_comment = wanted.has_comment and same.details == wanted.details
+            wanted = dataclasses.replace(same, has_comment=has_comment)
         new.clauses.append(wanted)
     for it in left:
         lost = it.mentions & {*change.dropped}
@@ -128,7 +128,7 @@ def _says(it: Clause, wanted: Clause, change: Change, keys: Mapping[str, tuple[s
         is_exact = it.owner is None and len(it.parent) > 1
         is_same = (it.columns, parent) == (wanted.columns, wanted.parent)
     else:
-        is_exact = it.is_marked
+        is_exact = it.has_comment
         value = with_stored_default(it, change.old).value
         is_same = {*it.columns} == {*wanted.columns} and value.is_like(wanted.value, is_exact)
     return is_same and (it.details == wanted.details if is_exact else it.details >= wanted.details)
@@ -161,7 +161,7 @@ def _follows_model(it: Clause, model: Table) -> bool:
     if it.kind == "NOT NULL":
         return not model.find("GENERATED", it.owner)
     is_apart = it.owner is None and (it.kind == "PRIMARY" or (it.kind == "UNIQUE" and it.name))
-    return bool(it.is_marked or it.kind == "REFERENCES" or is_apart)
+    return bool(it.has_comment or it.kind == "REFERENCES" or is_apart)
 
 
 def _replaces(new: Clause, it: Clause, table: Table) -> bool:
@@ -182,14 +182,14 @@ def _has_heir(it: Clause, added: list[Clause]) -> bool:
 def index_stays(old: Index, wanted: Index | None) -> bool:
     """`wanted` is the index of the models that has the same name."""
     if wanted is None:
-        return old.has_expression and not old.is_marked
+        return old.has_expression and not old.has_comment
     if (old.table, old.is_unique, len(old.parts)) != (
         wanted.table,
         wanted.is_unique,
         len(wanted.parts),
     ):
         return False
-    is_exact = old.is_marked
+    is_exact = old.has_comment
     has_where = old.where.is_like(wanted.where, is_exact) or not (is_exact or wanted.where.exact)
     return has_where and all(
         value.is_like(other, is_exact) and (order == its if is_exact else order >= its)

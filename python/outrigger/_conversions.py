@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from ._definitions import Column
 
-OWN_TYPE = "own type"  # The mark of a type whose stored values only the program understands.
+OWN_TYPE = "own type"  # The comment of a type whose stored values only the program understands.
 TRUE, FALSE = ("true", "t", "yes", "y", "on", "1"), ("false", "f", "no", "n", "off", "0")
 _KINDS = {
     "decimal": "DECIMAL_TEXT.*",
@@ -43,15 +43,15 @@ def literal(text: str) -> str:
 
 
 def kind_of(column: Column) -> str:
-    if column.mark and column.mark != OWN_TYPE:
-        return column.mark.split()[0].lower()
+    if column.comment and column.comment != OWN_TYPE:
+        return column.comment.split()[0].lower()
     name = column.type.partition("(")[0].strip().upper()
     return next((kind for kind, names in _KINDS.items() if re.fullmatch(names, name)), name)
 
 
 def members(column: Column) -> list[str]:
     """Returns the values of an `Enum`, and nothing for another type."""
-    return json.loads(column.mark[4:]) if column.mark and kind_of(column) == "enum" else []
+    return json.loads(column.comment[4:]) if column.comment and kind_of(column) == "enum" else []
 
 
 def _scale(column: Column) -> int | None:
@@ -77,7 +77,7 @@ def convert(old: Column, new: Column) -> Conversion | None:
     it, before, after = old.spelling, kind_of(old), kind_of(new)
     if before == after and after not in ("decimal", "enum"):
         return Conversion(it)
-    is_own = OWN_TYPE in (old.mark, new.mark)
+    is_own = OWN_TYPE in (old.comment, new.comment)
     if is_own and before != after and (before, after) != ("inexact decimal", "decimal"):
         return None
     if before in ("text", "enum"):

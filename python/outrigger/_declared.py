@@ -21,7 +21,7 @@ from ._kinds import Kind, Kinds
 
 # SQLite would turn some texts in such a column into numbers, so the node warns of these names.
 _BETTER_TYPES = {"UUID": "CHAR(32)", "JSONB": "JSON"}
-_MARKED = ("CHECK", "DEFAULT", "COLLATE", "GENERATED", "UNIQUE")
+_WITH_COMMENT = ("CHECK", "DEFAULT", "COLLATE", "GENERATED", "UNIQUE")
 _CONVERTERS = ("process_bind_param", "process_result_value", "bind_processor", "result_processor")
 
 
@@ -50,14 +50,14 @@ class Declared:
                 its.earlier = None if re.search(r"\b(unicode_|glob\b)", its.loose) else other.loose
         columns = {it.name.lower(): it for it in model.columns}
         for key, column in table.columns.items():
-            column.mark = _mark(columns[key].type, dialect)
+            column.comment = _comment(columns[key].type, dialect)
             column.type = _BETTER_TYPES.get(column.type, column.type)
             # No other name of the type numbers new rows, and this one has 64 bits, too.
             if columns[key] is model.autoincrement_column and kind_of(column) == "integer":
                 column.type = "INTEGER"
         table.clauses = [with_stored_default(it, table) for it in table.clauses]
         for it in table.clauses:
-            it.is_marked = it.kind in _MARKED
+            it.has_comment = it.kind in _WITH_COMMENT
         return cls(model, table, indexes, columns, dialect, refusal)
 
     def python_default(self, key: str) -> Clause | None:
@@ -113,7 +113,7 @@ def with_stored_default(it: Clause, table: Table) -> Clause:
     return it
 
 
-def _mark(kind: Any, dialect: sa.Dialect) -> str | None:
+def _comment(kind: Any, dialect: sa.Dialect) -> str | None:
     """Returns what the name of the type in SQLite does not tell a later migration."""
     kind = kind._variant_mapping.get(dialect.name, kind)
     if isinstance(kind, sa.Enum):
@@ -129,7 +129,7 @@ def _mark(kind: Any, dialect: sa.Dialect) -> str | None:
         return None
     if any(getattr(type(kind), it) is not getattr(sa.TypeDecorator, it) for it in _CONVERTERS):
         return OWN_TYPE
-    return _mark(kind.impl_instance, dialect)
+    return _comment(kind.impl_instance, dialect)
 
 
 def is_same_type(old: Column, new: Column) -> bool:

@@ -3,8 +3,8 @@
 SQLAlchemy's reflection loses clauses, so a table that is rebuilt from it would lose them, too.
 
 A table can have more than its model declares, such as a `CHECK` that was written by hand. So each
-part that comes from a model has a *mark*, a comment that SQLite keeps in the schema. Without the
-mark, nothing could tell a part that a model has lost from a part that it has never had.
+part that comes from a model has a comment, which SQLite keeps in the schema. Without the
+comment, nothing could tell a part that a model has lost from a part that it has never had.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import dataclasses
 import re
 from collections.abc import Iterator, Sequence
 
-MARK = "/* model */"
+MODEL_COMMENT = "/* model */"
 _TOKEN = re.compile(
     r"""(?:'[^']*')+|(?:"[^"]*")+|`[^`]*`|\[[^]]*]|--.*|/\*(?s:.*?)\*/|\d+\.\d*|[\w$]+|[!=<>]=|<>|\S"""
 )
@@ -35,7 +35,7 @@ class _Item:
     source: str
     start: int
     end: int
-    mark: str | None
+    comment: str | None
     inner: list[_Item] | None = None
 
     @property
@@ -50,21 +50,21 @@ class _Item:
 
 def _items(sql: str) -> list[_Item]:
     levels: list[list[_Item]] = [[]]
-    mark = None
+    comment = None
     for token in _TOKEN.finditer(sql):
         if token[0].startswith(("--", "/*")):
             found = re.fullmatch(r"/\* model(?:: (.*))? \*/", token[0])
-            mark = found[1] or "" if found else mark
+            comment = found[1] or "" if found else comment
             continue
         if token[0] == ")":
             levels.pop()
             levels[-1][-1].end = token.end()
         else:
-            levels[-1].append(item := _Item(sql, token.start(), token.end(), mark))
+            levels[-1].append(item := _Item(sql, token.start(), token.end(), comment))
             if token[0] == "(":
                 item.inner = []
                 levels.append(item.inner)
-        mark = None
+        comment = None
     return levels[0]
 
 
@@ -165,10 +165,10 @@ class Clause:
     value: Expression
     parent: tuple[str, ...]  # Of a foreign key: the table, and its columns if they are named.
     details: frozenset[str]
-    is_marked: bool
+    has_comment: bool
 
     def __str__(self) -> str:
-        return f"{MARK} {self.text}" if self.is_marked else self.text
+        return f"{MODEL_COMMENT} {self.text}" if self.has_comment else self.text
 
 
 def _clause(items: list[_Item], owner: str | None) -> Clause:
@@ -197,7 +197,7 @@ def _clause(items: list[_Item], owner: str | None) -> Clause:
         value=Expression.of(value),
         parent=parent,
         details=frozenset(_DETAILS.findall(" ".join(words)) if kind != "DEFAULT" else ()),
-        is_marked=items[0].mark is not None,
+        has_comment=items[0].comment is not None,
     )
 
 
@@ -227,7 +227,7 @@ class Column:
     name: str
     spelling: str  # Of its name, in SQL.
     type: str
-    mark: str | None  # The type of the model, where SQLite has one name for several types.
+    comment: str | None  # The type of the model, where SQLite has one name for several types.
 
 
 @dataclasses.dataclass
@@ -254,7 +254,7 @@ class Table:
     def _read_column(self, items: list[_Item]) -> None:
         (kind, *parts), key = _divided(items[1:], _OF_COLUMN), items[0].name.lower()
         column = Column(
-            items[0].name, _text(items[:1]), _text(kind), kind[0].mark if kind else None
+            items[0].name, _text(items[:1]), _text(kind), kind[0].comment if kind else None
         )
         self.columns[key] = column
         for it in (_clause(part, key) for part in parts):
@@ -288,8 +288,8 @@ class Table:
 
     def column_sql(self, key: str) -> str:
         column, clauses = self.columns[key], [str(it) for it in self.clauses if it.owner == key]
-        mark = f"/* model: {column.mark} */" if column.mark else ""
-        return " ".join(filter(None, [column.spelling, mark, column.type, *clauses]))
+        comment = f"/* model: {column.comment} */" if column.comment else ""
+        return " ".join(filter(None, [column.spelling, comment, column.type, *clauses]))
 
     def sql(self, spelling: str) -> str:
         lines = [*map(self.column_sql, self.columns)]
@@ -310,7 +310,7 @@ class Index:
     where: Expression
     mentions: frozenset[str]
     has_expression: bool
-    is_marked: bool
+    has_comment: bool
 
     @classmethod
     def read(cls, sql: str, is_of_model: bool = False) -> Index:
@@ -328,16 +328,18 @@ class Index:
             has_expression |= len(part) > 1
             parts.append((Expression.of(part), frozenset(order)))
         where = items[at + 2 :]
-        is_marked = is_of_model and bool(where or has_expression or any(it for _, it in parts))
+        has_comment = is_of_model and bool(where or has_expression or any(it for _, it in parts))
         return cls(
             name=items[at - 3].name,
             spelling=_text(items[at - 3 : at - 2]),
             table=items[at - 1].name.lower(),
-            sql=f"{_text(items[:at])} {MARK} {_text(items[at:])}" if is_marked else _text(items),
+            sql=f"{_text(items[:at])} {MODEL_COMMENT} {_text(items[at:])}"
+            if has_comment
+            else _text(items),
             is_unique=items[1].word == "UNIQUE",
             parts=parts,
             where=Expression.of(where),
             mentions=frozenset(_names(items[at:])),
             has_expression=has_expression,
-            is_marked=is_marked or items[at].mark is not None,
+            has_comment=has_comment or items[at].comment is not None,
         )

@@ -82,7 +82,7 @@ def by_position(statement: str, values: Sequence[Any]) -> tuple[str, Sequence[An
         if _is_compound(value) and (has_brackets or place.before[1] == "in"):
             if is_record(value) or any(map(_is_compound, value)):
                 raise TypeError("IN needs a list of plain values, and no rows or objects")
-            marks = ", ".join("?" * len(value))
+            placeholders = ", ".join("?" * len(value))
             flat += value
             if has_brackets and not value:  # One of its commas must go, too.
                 between, gone = re.subn(r",(?=\s*\Z)", "", between)
@@ -93,9 +93,9 @@ def by_position(statement: str, values: Sequence[Any]) -> tuple[str, Sequence[An
             if (isinstance(value, _LISTS) and len(values) == 1 and not is_named
                     and not place.before[0].startswith("json")):
                 raise TypeError("pass each value by itself. For a list, write IN (?), or json(?) for JSON text")
-            marks, has_brackets = "?", True
+            placeholders, has_brackets = "?", True
             flat.append(value)
-        pieces += [between, marks if has_brackets else f"({marks})"]
+        pieces += [between, placeholders if has_brackets else f"({placeholders})"]
     if len(flat) > _MAX_VALUES:
         raise TypeError(f"a statement takes at most {_MAX_VALUES} values. "
                         "For a longer list, write IN (SELECT value FROM json_each(?))")

@@ -133,7 +133,7 @@ def _value(migration: Migration, change: Change, key: str, rows: str) -> str:
     old, new = change.old.columns[key], change.new.columns[key]
     if key not in change.converted:
         return old.spelling
-    was, now = ((it.mark or it.type).removesuffix(" COLLATE decimal") for it in (old, new))
+    was, now = ((it.comment or it.type).removesuffix(" COLLATE decimal") for it in (old, new))
     reason = f"{change.place(key)} changes from {was} to {now}"
     if not (found := convert(old, new)):
         migration.notes.append(reason := f"{reason}, and no conversion is known to be right")

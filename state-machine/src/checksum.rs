@@ -17,7 +17,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 /// A helper file can write a text that begins like this before the state.
 const HEADER: &[u8] = b"\"outrigger-";
 /// Names the JSON value before it: the timers and effects that are saved after a state.
-pub(crate) const TRAILER_MARK: &str = "outrigger-agenda-1";
+pub(crate) const TRAILER_NAME: &str = "outrigger-agenda-1";
 
 /// What two saved states must have in common to be equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,8 +73,8 @@ fn of_json(mut saved: impl Read, value: Json) -> io::Result<u64> {
         if json.end().is_err() {
             // Timers and effects can follow the state.
             sum = mix(sum, value.deserialize(&mut json)?);
-            let (mark, _bytes) = <(String, u64)>::deserialize(&mut json)?;
-            if mark != TRAILER_MARK {
+            let (name, _bytes) = <(String, u64)>::deserialize(&mut json)?;
+            if name != TRAILER_NAME {
                 return Err(serde::de::Error::custom("more than one value"));
             }
         }
@@ -202,7 +202,7 @@ mod tests {
     #[test]
     fn timers_and_effects_after_the_state_count() {
         let with = |state, timer| {
-            let saved = format!("{state}\n{{\"timers\":[{timer}]}}\n[\"{TRAILER_MARK}\",  9]\n");
+            let saved = format!("{state}\n{{\"timers\":[{timer}]}}\n[\"{TRAILER_NAME}\",  9]\n");
             sum(saved.leak(), Json).unwrap()
         };
         for state in ["1", "\"outrigger-x\"\n[1,2]"] {

@@ -9,7 +9,7 @@ const MAX_VALUE_BYTES = 256 << 10;
 const HALF_OF_A_PAIR = /\p{Surrogate}/u;
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** No valid text begins with it. */
-const BIGINT_MARK = '\ud800';
+const BIGINT_PREFIX = '\ud800';
 /** @type {Record<string, string>} */
 const ADVICE = {
   Date: 'use toISOString() or getTime()',
@@ -80,11 +80,11 @@ function stringify(value, place, depth = 0) {
 /** An integer from 2^53 on becomes a `bigint`. @param {string} json @returns {any} */
 function parse(json) {
   if (!/\d{16}/.test(json)) return JSON.parse(json);
-  const marked = json.replace(TOKEN, (it) =>
-    /^-?\d+$/.test(it) && !Number.isSafeInteger(Number(it)) ? `"${BIGINT_MARK}${it}"` : it,
+  const quoted = json.replace(TOKEN, (it) =>
+    /^-?\d+$/.test(it) && !Number.isSafeInteger(Number(it)) ? `"${BIGINT_PREFIX}${it}"` : it,
   );
-  return JSON.parse(marked, (_, it) =>
-    typeof it === 'string' && it[0] === BIGINT_MARK && /^.-?\d+$/.test(it)
+  return JSON.parse(quoted, (_, it) =>
+    typeof it === 'string' && it[0] === BIGINT_PREFIX && /^.-?\d+$/.test(it)
       ? BigInt(it.slice(1))
       : it,
   );

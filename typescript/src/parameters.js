@@ -76,7 +76,7 @@ function byPosition(sql, values) {
         'pass each value by itself. For a list, write IN (?), or json(?) for JSON text',
       );
     }
-    const marks = items?.map(() => '?').join(', ') ?? '?';
+    const placeholders = items?.map(() => '?').join(', ') ?? '?';
     let between = sql.slice(done, start);
     done = end;
     if (isItem && items?.length === 0) {
@@ -84,7 +84,7 @@ function byPosition(sql, values) {
       if (between.trimEnd().endsWith(',')) between = between.replace(/,(?=\s*$)/, '');
       else done += /^\s*,/.exec(sql.slice(end))?.[0].length ?? 0;
     }
-    text += between + (items && !isItem ? `(${marks})` : marks);
+    text += between + (items && !isItem ? `(${placeholders})` : placeholders);
     return items ?? [value];
   });
   if (flat.length > MAX_VALUES) {

@@ -91,7 +91,7 @@ pub(super) async fn run(
     let later =
         if is_after_restore { later_effects::fetch(client).await.ok().flatten() } else { None };
     let states = later.iter().flatten().map(|it| (&*it.id, it)).collect();
-    let mut lines = vec![text(&request, &answer, &Marks { brakes: &brakes, states })];
+    let mut lines = vec![text(&request, &answer, &Holds { brakes: &brakes, states })];
     lines.extend(later.as_deref().map(|all| {
         let more =
             if all.is_empty() { "" } else { ". `outrigger effects after-restore` lists them" };
@@ -102,7 +102,7 @@ pub(super) async fn run(
 }
 
 /// Why effects do not start.
-struct Marks<'a> {
+struct Holds<'a> {
     brakes: &'a Brakes,
     /// What has become of them in the old cluster, by the id for their receiver.
     states: BTreeMap<&'a str, &'a LaterEffect>,
@@ -111,7 +111,7 @@ struct Marks<'a> {
 fn text(
     request: &EffectsRequest,
     EffectsAnswer { status, effects }: &EffectsAnswer,
-    marks: &Marks<'_>,
+    holds: &Holds<'_>,
 ) -> String {
     match (request, effects.first()) {
         (EffectsRequest::Retry(Some(_)), Some(it)) if it.next_in_ms.is_none() => {
@@ -135,7 +135,7 @@ fn text(
         (_, None) => format!("Effects: {}", line(status)),
         (_, Some(_)) => {
             let heads = row(["ID", "NAME", "AGE", "ATTEMPTS", "NEXT", "DATA", "LAST ERROR"]);
-            let rows = effects.iter().map(|effect| cells(effect, status.is_held, marks));
+            let rows = effects.iter().map(|effect| cells(effect, status.is_held, holds));
             let rest = if status.waiting > effects.len() as u64 {
                 format!("; these are the oldest {}", effects.len())
             } else {
@@ -147,11 +147,11 @@ fn text(
     }
 }
 
-fn cells(effect: &WaitingEffect, is_held: bool, marks: &Marks<'_>) -> Vec<String> {
+fn cells(effect: &WaitingEffect, is_held: bool, holds: &Holds<'_>) -> Vec<String> {
     let WaitingEffect { summary, age_ms, attempts, next_in_ms, error } = effect;
     let next = match next_in_ms {
         None => "running".to_owned(),
-        _ if is_held => match summary.id.rsplit('-').next().and_then(|id| marks.states.get(id)) {
+        _ if is_held => match summary.id.rsplit('-').next().and_then(|id| holds.states.get(id)) {
             Some(LaterEffect { state, args, .. }) => {
                 // Its receiver would drop it, although it is another request. The list has only the beginning of long ones.
                 let is_same =
@@ -162,7 +162,7 @@ fn cells(effect: &WaitingEffect, is_held: bool, marks: &Marks<'_>) -> Vec<String
             }
             None => "held".to_owned(),
         },
-        _ if marks.brakes.stops_effect(&summary.name) => "paused".to_owned(),
+        _ if holds.brakes.stops_effect(&summary.name) => "paused".to_owned(),
         Some(0) => "now".to_owned(),
         Some(ms) => format!("in {}", age_text(ms.next_multiple_of(1000))),
     };

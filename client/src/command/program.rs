@@ -79,9 +79,9 @@ fn verdict(Comparison { index, copies, majority, problem }: &Comparison) -> anyh
     };
     let rows = copies.iter().map(|(name, sum)| match sum {
         Some(own) => {
-            let mark =
+            let remark =
                 if majority.is_some_and(|majority| majority != *own) { "  DIFFERS" } else { "" };
-            row([name, &format!("{own:016x}{mark}")])
+            row([name, &format!("{own:016x}{remark}")])
         }
         None => row([name, "no checksum"]),
     });

@@ -9,7 +9,7 @@ use clap::Args;
 use protocol::client::log::Moment;
 use protocol::internal::edits::{Keys, Merge, Part, Taken, Tally};
 use protocol::machine::failure::one_line;
-use state_machine::internal::{Comeback, Wish};
+use state_machine::internal::{ReturningRows, RowRequest};
 
 use super::editor::{Editor, select};
 use crate::backups::save::SourceArgs;
@@ -82,7 +82,7 @@ pub(crate) fn bring_back(
         (false, false) => Taken::Leave,
     };
     let merge = Merge { taken, fires_triggers: !choice.no_triggers };
-    let wish = Wish {
+    let request = RowRequest {
         table,
         condition: choice.condition.as_deref(),
         merge,
@@ -91,11 +91,11 @@ pub(crate) fn bring_back(
         migrates: !choice.no_migrations,
         migrations: choice.migrations.as_deref(),
     };
-    let comeback = Comeback::choose((&past, &present), &wish);
-    let comeback = comeback.map_err(|error| anyhow!("nothing was written: {error}"))?;
-    comeback.notes.iter().for_each(|it| eprint_line(&format!("note: {it}")));
+    let returning = ReturningRows::choose((&past, &present), &request);
+    let returning = returning.map_err(|error| anyhow!("nothing was written: {error}"))?;
+    returning.notes.iter().for_each(|it| eprint_line(&format!("note: {it}")));
     let (parts, mut tallies): (Vec<_>, _) =
-        (comeback.parts().cloned().collect(), comeback.tallies.clone());
+        (returning.parts().cloned().collect(), returning.tallies.clone());
     ensure!(
         tallies.iter().any(|it| *it != Tally::default()),
         "{table} had no such row at that moment, or a later migration deletes it (add --no-migrations). Name the entry before the one that has deleted them; `outrigger log --table {table}` shows that, also with --archive DIR"
@@ -107,10 +107,10 @@ pub(crate) fn bring_back(
         let now =
             runtime()?.block_on(async { select::<[usize; 1]>(&source.client(), count).await });
         ensure!(
-            now? == [[comeback.migrations]],
+            now? == [[returning.migrations]],
             "nothing was written, because a migration has run meanwhile. Repeat the command"
         );
-        let done = Editor::new(&source).import(rows, move |sink| comeback.send(sink))?;
+        let done = Editor::new(&source).import(rows, move |sink| returning.send(sink))?;
         tallies
             .iter_mut()
             .zip(serde_json::from_value::<Vec<Tally>>(done.result)?)

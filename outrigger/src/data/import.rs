@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, anyhow};
 use clap::Args;
-use state_machine::internal::{Choices, Files, Rehearsal};
+use state_machine::internal::{Choices, Files, ImportTrial};
 
 use super::editor::{Editor, Progress, select};
 use crate::backups::save::SourceArgs;
@@ -55,7 +55,7 @@ pub(crate) fn import(
     let summary = if *dry_run {
         let body = work.path().join("body");
         read_cluster(cluster, &body)?;
-        let (mut copy, mut progress) = (Rehearsal::open(&body)?, Progress::new(rows));
+        let (mut copy, mut progress) = (ImportTrial::open(&body)?, Progress::new(rows));
         let tried = files.send(&mut |step, count| copy.take(step).map(|()| progress.show(count)));
         tried.map_err(|error| anyhow!("the import would fail: {error}"))?;
         format!("Nothing was changed. Rows that would be imported: {rows}")

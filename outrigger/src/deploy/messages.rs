@@ -10,7 +10,7 @@ use raft_client::{MemberStatus, NodeStatus};
 use serde::{Deserialize, Serialize};
 
 /// An answer begins with this. Any other line is progress, or the noise of a login script.
-pub(super) const MARK: &str = "\u{1e}";
+pub(super) const ANSWER_PREFIX: &str = "\u{1e}";
 /// The agent ends after this time without a byte, so that a lost connection does not keep its lock.
 pub(super) const SILENCE: Duration = Duration::from_mins(1);
 

@@ -10,7 +10,7 @@ use std::thread::{self, JoinHandle};
 use anyhow::{Result, anyhow, bail, ensure};
 use serde::de::DeserializeOwned;
 
-use super::messages::{Failure, MARK, Request, SILENCE};
+use super::messages::{ANSWER_PREFIX, Failure, Request, SILENCE};
 use super::setup::AGENTS;
 use super::{executable, sum_of, this_user};
 use crate::base::waiting::pause;
@@ -146,7 +146,7 @@ impl Connection {
         let mut line = Vec::new();
         while self.output.read_until(b'\n', &mut line).is_ok() && line.pop() == Some(b'\n') {
             let text = String::from_utf8_lossy(&line);
-            match text.strip_prefix(MARK) {
+            match text.strip_prefix(ANSWER_PREFIX) {
                 Some(answer) => return Ok(answer.to_owned()),
                 None if text.is_empty() => {}
                 None => progress(&text),

@@ -34,7 +34,7 @@ use crate::base::waiting::pause;
 /// Names of the sockets begin with this.
 const PREFIX: &str = "outrigger/";
 /// In the name of a socket, the checksum of the directory follows this.
-const DIRECTORY_MARK: &str = "/in-";
+const DIRECTORY_PREFIX: &str = "/in-";
 /// Longest time for a request and its answer.
 const LIMIT: Duration = Duration::from_secs(5);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -265,7 +265,7 @@ pub(crate) fn listen(description: &Description) -> io::Result<mpsc::Receiver<Ask
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
     // Other users get no answer, but they can see the name.
     let endpoint = description.nodes.first().map(|node| node.endpoint().to_string());
-    let (pid, directory) = (std::process::id(), directory_mark(&description.directory));
+    let (pid, directory) = (std::process::id(), directory_part(&description.directory));
     let name = format!("{PREFIX}{pid}-{now:x}{directory}{}", endpoint.unwrap_or_default());
     let listener = UnixListener::bind_addr(&system::abstract_address(name.as_bytes())?)?;
     listener.set_nonblocking(true)?;
@@ -448,19 +448,19 @@ fn describe(sockets: Vec<String>) -> (Vec<RunningSupervisor>, Vec<String>) {
 
 /// Returns the part of a socket's name that stands for the directory. Other users can see the name,
 /// so it has only a checksum.
-fn directory_mark(directory: &Path) -> String {
+fn directory_part(directory: &Path) -> String {
     // Without a slash at the end, which does not count when paths are compared.
     let directory: PathBuf = directory.components().collect();
-    format!("{DIRECTORY_MARK}{:08x}/", crc32c::crc32c(directory.as_os_str().as_bytes()))
+    format!("{DIRECTORY_PREFIX}{:08x}/", crc32c::crc32c(directory.as_os_str().as_bytes()))
 }
 
 /// Whether this socket may be that of the directory. A command asks no other socket, so that a
 /// supervisor that hangs does not hold up the commands for other clusters.
 fn may_supervise(name: &str, directory: &Path) -> bool {
-    let is_of_earlier_release = !name.contains(DIRECTORY_MARK);
+    let is_of_earlier_release = !name.contains(DIRECTORY_PREFIX);
     // Without the right to look, this user does not know the real path.
     is_of_earlier_release
-        || name.contains(&directory_mark(directory))
+        || name.contains(&directory_part(directory))
         || directory.try_exists().is_err_and(|it| it.kind() == io::ErrorKind::PermissionDenied)
 }
 
@@ -529,12 +529,12 @@ mod tests {
     #[test]
     fn socket_is_asked_for_its_own_directory_or_if_it_names_none() {
         let (here, there) = (Path::new("/no/such/a"), Path::new("/no/such/b"));
-        let name = format!("outrigger/7-1a{}10.0.0.1:7004", directory_mark(here));
+        let name = format!("outrigger/7-1a{}10.0.0.1:7004", directory_part(here));
         assert!(may_supervise(&name, here) && !may_supervise(&name, there));
         assert!(may_supervise(&name, Path::new("/no/such/a/")));
         assert!(may_supervise("outrigger/8-1b/10.0.0.1:7004", there));
         // The commands of later releases must find the supervisors of this one.
-        assert_eq!(directory_mark(Path::new("123456789")), "/in-e3069283/");
+        assert_eq!(directory_part(Path::new("123456789")), "/in-e3069283/");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! What a state machine can do, as it says in the name and the version of its [`Info`].
 //!
-//! The version has a mark for each capability: `0.1.3+level.3+queries+agenda+call.apply`.
+//! The version has a suffix for each capability: `0.1.3+level.3+queries+agenda+call.apply`.
 //!
 //! [`Info`]: crate::machine::Info
 
@@ -62,7 +62,7 @@ impl Capabilities {
     /// Reads what a state machine has said.
     pub fn of(name: &str, version: &str) -> Self {
         let kind = Self::of_type(name).kind;
-        let has = |call| version.split('+').skip(1).any(|mark| mark == call);
+        let has = |call| version.split('+').skip(1).any(|suffix| suffix == call);
         Self {
             level: match kind {
                 Kind::Store => Some(level::of_store(version)),
@@ -110,23 +110,23 @@ impl Capabilities {
         program.map(|it| it.added_to(&version)).unwrap_or(version)
     }
 
-    /// Adds the marks of all calls to a version. Only the server that answers them may do so: a
+    /// Adds the suffixes of all calls to a version. Only the server that answers them may do so: a
     /// released program can serve a host with a server of its own.
     pub fn announce_calls(version: &mut String) {
         add(version, &format!("+{APPLY_CALL}+{DESCRIBE_CALL}+{TIMERS_CALL}+{OBSERVING_CALLS}"));
     }
 
-    /// Adds the mark of a state machine that keeps failed work.
+    /// Adds the suffix of a state machine that keeps failed work.
     pub fn announce_timers(version: &mut String) {
         add(version, &format!("+{TIMERS}"));
     }
 
-    /// Adds the mark of a program with tables.
+    /// Adds the suffix of a program with tables.
     pub fn announce_tables(version: &mut String) {
         add(version, &format!("+{TABLES}"));
     }
 
-    /// Adds the mark of a state machine that wants to know who has called.
+    /// Adds the suffix of a state machine that wants to know who has called.
     pub fn announce_callers(version: &mut String) {
         add(version, &format!("+{CALLERS}"));
     }
@@ -179,10 +179,10 @@ impl Capabilities {
     }
 }
 
-fn add(version: &mut String, marks: &str) {
-    // Released programs look for the mark of the program only at the end.
+fn add(version: &mut String, suffixes: &str) {
+    // Released programs look for the suffix of the program only at the end.
     let end = Version::named_in(version).and(version.rfind('+')).unwrap_or(version.len());
-    version.insert_str(end, marks);
+    version.insert_str(end, suffixes);
 }
 
 #[cfg(test)]

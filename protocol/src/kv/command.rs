@@ -81,7 +81,7 @@ pub const MAX_APPENDED_BYTES: usize = 8 << 20;
 /// Longest time to live of a key, in milliseconds.
 pub const MAX_TTL_MS: u64 = etcd::MAX_TTL_S.unsigned_abs() * 1000;
 
-const BINARY_MARK: u8 = 0x01;
+const BINARY_PREFIX: u8 = 0x01;
 const ABSENT_BYTES: u32 = u32::MAX;
 
 /// Why bytes are not a valid [`Command`]. Never contains the command itself: it can be
@@ -157,7 +157,7 @@ impl Command {
     pub fn decode(bytes: &Bytes) -> Result<Command, CommandError> {
         let command = match bytes.first() {
             None => return Err(CommandError::Empty),
-            Some(&BINARY_MARK) => decode_binary(bytes),
+            Some(&BINARY_PREFIX) => decode_binary(bytes),
             Some(_) => line::decode(bytes),
         };
         // Checked in place: moving the command takes longer than the check.
@@ -269,7 +269,7 @@ fn encode_binary(command: &Command, fields: &[Field<'_>]) -> Bytes {
     let key = command.key();
     let mut bytes = BytesMut::with_capacity(4 + key.len() + command.value().len().max(8));
     let [low, high] = u16::try_from(key.len()).expect("at most MAX_KEY_BYTES").to_le_bytes();
-    bytes.put_slice(&[BINARY_MARK, command.verb().number, low, high]);
+    bytes.put_slice(&[BINARY_PREFIX, command.verb().number, low, high]);
     bytes.put_slice(key);
     for field in fields {
         match *field {
@@ -346,7 +346,7 @@ fn decode_operations(mut rest: Bytes) -> Result<Vec<Command>, CommandError> {
     while !rest.is_empty() {
         let operation = take_sized(&mut rest).ok_or(CommandError::Truncated)?;
         // Checked before decoding: nested transactions could exhaust the stack.
-        if operation.starts_with(&[BINARY_MARK, Command::Transaction(Vec::new()).verb().number]) {
+        if operation.starts_with(&[BINARY_PREFIX, Command::Transaction(Vec::new()).verb().number]) {
             return Err(CommandError::NotInTransaction);
         }
         if operations.len() == MAX_OPERATIONS {

@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_whole_mark_announces_an_agenda() {
+    fn only_a_whole_suffix_announces_an_agenda() {
         let versions = ["0.1.0+agenda", "1+level.2+agenda+program.ab", "agenda", "1+agendas"];
         assert_eq!(versions.map(is_announced), [true, true, false, false]);
     }

@@ -216,8 +216,8 @@ impl EntryBlob {
     /// Returns the number of entries before the first one with a
     /// [mark](EntryBlobBuilder::mark_keeping).
     pub fn unmarked(&self) -> usize {
-        let unmarked = self.records().take_while(|(kind, _)| kind & KEEPING == 0);
-        unmarked.filter(|(kind, _)| !is_caller(*kind)).count()
+        let dropping = self.records().take_while(|(kind, _)| kind & KEEPING == 0);
+        dropping.filter(|(kind, _)| !is_caller(*kind)).count()
     }
 
     /// Returns the name of each caller, with the place of its entry in the batch.
@@ -256,10 +256,10 @@ impl Entries {
         if let Some(kind) = self.rest.get(KIND_AT).copied().filter(|kind| is_caller(*kind)) {
             let (offset, Entry { header, command: name }) =
                 (self.offset as u64, self.next_record(true)?);
-            let mark = |kind: u8| kind & (KEEPING | LEVEL);
+            let flags = |kind: u8| kind & (KEEPING | LEVEL);
             if [header.term, header.time_ms, header.session, header.sequence] != [0; 4]
                 || str::from_utf8(&name).is_err()
-                || self.rest.get(KIND_AT).is_some_and(|next| mark(*next) != mark(kind))
+                || self.rest.get(KIND_AT).is_some_and(|next| flags(*next) != flags(kind))
             {
                 return Err(BlobError::BadKind { offset, kind });
             }
@@ -327,7 +327,7 @@ pub struct EntryBlobBuilder {
     records: BytesMut,
     entries: usize,
     /// Added to each kind.
-    mark: u8,
+    flags: u8,
 }
 
 impl EntryBlobBuilder {
@@ -338,27 +338,27 @@ impl EntryBlobBuilder {
 
     /// Creates an empty batch with room for this many bytes.
     pub fn with_capacity(bytes: usize) -> EntryBlobBuilder {
-        EntryBlobBuilder { records: BytesMut::with_capacity(bytes), entries: 0, mark: 0 }
+        EntryBlobBuilder { records: BytesMut::with_capacity(bytes), entries: 0, flags: 0 }
     }
 
     /// Marks all further entries: work that fails at them [is kept](super::timers). Only a state
     /// machine that announces this can read the mark.
     pub fn mark_keeping(&mut self) {
-        self.mark |= KEEPING;
+        self.flags |= KEEPING;
     }
 
     /// Names [the level](EntryBlob::level) of all entries. Call it before the first one.
     #[doc(hidden)]
     pub fn name_level(&mut self, level: Level) {
         let bits = u8::try_from(level.saturating_sub(UNNAMED_LEVEL) << 2).ok();
-        self.mark |= bits.filter(|bits| bits & !LEVEL == 0).expect("the level is below 36");
+        self.flags |= bits.filter(|bits| bits & !LEVEL == 0).expect("the level is below 36");
     }
 
     /// Names the caller of the next entry. Only a state machine that announces this can read it.
     #[doc(hidden)]
     pub fn name_caller(&mut self, name: &str) {
         self.records.put_u32_le(u32::try_from(name.len()).expect("names are short"));
-        self.records.put_u8(self.mark | CALLER);
+        self.records.put_u8(self.flags | CALLER);
         self.records.put_bytes(0, ENTRY_HEADER_BYTES - KIND_AT - 1);
         self.records.put_slice(name.as_bytes());
     }
@@ -377,7 +377,7 @@ impl EntryBlobBuilder {
         self.records.reserve(ENTRY_HEADER_BYTES + command.len());
         self.records
             .put_u32_le(u32::try_from(command.len()).expect("the limit is far below 4 GiB"));
-        self.records.put_u8(self.mark | if is_event { EVENT } else { header.kind as u8 });
+        self.records.put_u8(self.flags | if is_event { EVENT } else { header.kind as u8 });
         self.records.put_u64_le(header.term);
         self.records.put_u64_le(header.time_ms);
         self.records.put_u64_le(header.session);

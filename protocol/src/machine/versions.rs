@@ -19,7 +19,7 @@ use crate::wire::{self, ConnectError, Connection, Endpoint, Hello, Io, ServeErro
 pub const LOADED_LINK: &str = "loaded-from";
 
 const SOCKET: &str = "version.sock";
-const MARK: &str = "+program.";
+const SUFFIX: &str = "+program.";
 
 /// Checksum of the program's own files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -39,12 +39,12 @@ impl Version {
 
     /// Returns an [`Info::version`](super::Info::version) that names this version, too.
     pub fn added_to(self, info_version: &str) -> String {
-        format!("{info_version}{MARK}{self}")
+        format!("{info_version}{SUFFIX}{self}")
     }
 
     /// Returns the version that an [`Info::version`](super::Info::version) names.
     pub fn named_in(info_version: &str) -> Option<Self> {
-        Self::parse(info_version.rsplit_once(MARK)?.1)
+        Self::parse(info_version.rsplit_once(SUFFIX)?.1)
     }
 }
 

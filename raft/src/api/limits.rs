@@ -99,15 +99,15 @@ impl Limited<'_> {
 
     /// Returns the id for a new lease.
     pub(super) fn lease_id(self, unique: u32) -> i64 {
-        i64::from((unique >> 1).max(1)) << 32 | i64::from(self.mark())
+        i64::from((unique >> 1).max(1)) << 32 | i64::from(self.name_checksum())
     }
 
     /// 0 is no lease.
     fn owns(self, lease: i64) -> bool {
-        lease == 0 || lease & i64::from(u32::MAX) == i64::from(self.mark())
+        lease == 0 || lease & i64::from(u32::MAX) == i64::from(self.name_checksum())
     }
 
-    fn mark(self) -> u32 {
+    fn name_checksum(self) -> u32 {
         crc32c::crc32c(self.name.as_bytes())
     }
 

@@ -33,7 +33,7 @@ use crate::snapshots::storage::{SnapshotReader, Store};
 use crate::wal::{Disk, Options, RealDisk, Wal};
 
 /// Marks a directory that is complete, and that nothing needs after its `--load`.
-const MARK: &str = "restored-from-archive";
+const COMPLETE_FILE: &str = "restored-from-archive";
 /// Size of the entries that are written at once.
 const WRITE_BYTES: usize = 4 << 20;
 
@@ -60,7 +60,7 @@ pub struct Restored {
 
 /// Deletes a directory if [`Archive::restore`] has written it.
 pub(crate) fn remove_restored(directory: &Path) {
-    if directory.join(MARK).exists() {
+    if directory.join(COMPLETE_FILE).exists() {
         drop(large_file::remove_all(directory));
     }
 }
@@ -114,7 +114,7 @@ impl Archive {
             write_file(&into.join(VERSIONS).join("needed"), format!("{first}\n").as_bytes(), false)
                 .map_err(failed(into))?;
         }
-        write_file(&into.join(MARK), b"", false).map_err(failed(into))?;
+        write_file(&into.join(COMPLETE_FILE), b"", false).map_err(failed(into))?;
         let end = self.files.end();
         Ok(Restored {
             point,

@@ -22,7 +22,7 @@ const FORMAT: u32 = 1;
 /// Larger than any identity file.
 const MAX_FILE_BYTES: u64 = 4096;
 /// Name of the file that marks a node that has left its cluster.
-const LEFT_MARK: &str = "left";
+const LEFT_FILE: &str = "left";
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -230,18 +230,18 @@ impl DataDir {
         if self.identity.cluster.is_none() && !log_is_blank {
             return Err(IdentityError::LogOfAnother { path: self.path.join("identity") });
         }
-        let mark = self.path.join(LEFT_MARK);
-        remove(&*self.disk, &mark).map_err(failed(&mark))?;
+        let left = self.path.join(LEFT_FILE);
+        remove(&*self.disk, &left).map_err(failed(&left))?;
         self.store(Identity { boot: self.identity.boot + 1, ..self.identity })
     }
 
-    /// Marks that the node has left its cluster. The mark is for supervisors and operators. Raft
+    /// Marks that the node has left its cluster. The file is for supervisors and operators. Raft
     /// does not read it, and deletes it at the next start.
     ///
     /// # Errors
     /// The directory cannot be written.
     pub fn note_left(&self) -> Result<(), IdentityError> {
-        let path = self.path.join(LEFT_MARK);
+        let path = self.path.join(LEFT_FILE);
         match self.disk.create(&path) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(failed(&path)(error)),
             Ok(_) | Err(_) => Ok(()),

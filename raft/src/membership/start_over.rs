@@ -1,6 +1,6 @@
 //! A refused node starts over as a new node. Its data moves to `outdated` in its directory.
 //!
-//! `raft` only leaves a mark and ends, because the other two processes still use their files.
+//! `raft` only leaves a file and ends, because the other two processes still use their files.
 //! Whoever starts the node calls [`move_aside`] while none of them runs.
 
 use std::fs::{self, File};
@@ -15,7 +15,7 @@ use super::node::Node;
 /// Exit code of a `raft` whose node must start over.
 pub const EXIT_CODE: u8 = 15;
 
-const MARK: &str = "start-over";
+const ORDER_FILE: &str = "start-over";
 /// In the new `member`, beside the addresses of the cluster.
 const STARTED_OVER: &str = "started-over";
 /// In `raft`, once the copy of the node differs from the majority. Contains a sentence about it.
@@ -23,12 +23,12 @@ const DIFFERS: &str = "differs";
 /// In `raft`, while the state has results that are wrong, or may be. Empty if it has none.
 const DOUBT: &str = "doubt";
 const OUTDATED: &str = "outdated";
-/// `raft` is the last: it contains the mark, so an interrupted move is continued.
+/// `raft` is the last: it contains [`ORDER_FILE`], so an interrupted move is continued.
 const PARTS: [&str; 3] = ["machine", "member", "raft"];
 
-/// Marks the data of a node for [`move_aside`].
-pub(crate) fn mark(node: &Node) -> Result<(), IdentityError> {
-    node.data_dir().replace_file(MARK, b"")
+/// Orders the next [`move_aside`] to move the data of this node.
+pub(crate) fn order(node: &Node) -> Result<(), IdentityError> {
+    node.data_dir().replace_file(ORDER_FILE, b"")
 }
 
 /// What a directory remembers of copies that differed from the majority.
@@ -90,7 +90,7 @@ pub(crate) fn delete_outdated(directory: &Path) -> io::Result<()> {
 /// # Errors
 /// The directory cannot be changed. The next call continues.
 pub fn move_aside(directory: &Path) -> io::Result<Option<PathBuf>> {
-    if !directory.join("raft").join(MARK).exists() {
+    if !directory.join("raft").join(ORDER_FILE).exists() {
         return Ok(None);
     }
     let outdated = directory.join(OUTDATED);
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marked_data_is_moved_also_after_an_interruption_and_one_copy_is_kept() {
+    fn refused_data_is_moved_also_after_an_interruption_and_one_copy_is_kept() {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name);
         for life in ["first", "second"] {

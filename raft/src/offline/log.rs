@@ -9,7 +9,7 @@ use serde_json::json;
 use super::item::print;
 use super::read_only::ReadOnlyDisk;
 use super::report::{Report, hard_state_text, id_json};
-use super::{Verdict, holder};
+use super::{Soundness, holder};
 use crate::consensus::Index;
 use crate::wal::{self, Inspection, Item, OpenError};
 
@@ -49,7 +49,7 @@ pub(super) fn dump<W: Write>(
     dir: &Path,
     range: Range,
     report: &mut Report<W>,
-) -> io::Result<Verdict> {
+) -> io::Result<Soundness> {
     let dir = log_dir(dir);
     note_holder(&dir, report)?;
     let mut written = Ok(());
@@ -63,7 +63,7 @@ pub(super) fn dump<W: Write>(
 }
 
 /// Reports whether the log is intact.
-pub(super) fn verify<W: Write>(dir: &Path, report: &mut Report<W>) -> io::Result<Verdict> {
+pub(super) fn verify<W: Write>(dir: &Path, report: &mut Report<W>) -> io::Result<Soundness> {
     let dir = log_dir(dir);
     note_holder(&dir, report)?;
     let found = read(&dir, &mut |_| {});
@@ -133,7 +133,7 @@ fn conclude<W: Write>(
     found: Found,
     report: &mut Report<W>,
     print_summary: impl FnOnce(&Inspection, &mut Report<W>) -> io::Result<()>,
-) -> io::Result<Verdict> {
+) -> io::Result<Soundness> {
     let (found, has_changed) = read_until_stable(found, REREAD_TIMEOUT, || read(dir, &mut |_| {}));
     if has_changed {
         report
@@ -143,7 +143,7 @@ fn conclude<W: Write>(
         Ok(found) => found,
         Err(why) => {
             report.error(&why.to_string())?;
-            return Ok(Verdict::Unreadable);
+            return Ok(Soundness::Unreadable);
         }
     };
     print_summary(&found, report)?;
@@ -154,7 +154,7 @@ fn conclude<W: Write>(
     for fault in &found.faults {
         print_fault(fault, report)?;
     }
-    Ok(verdict(&found.faults))
+    Ok(soundness(&found.faults))
 }
 
 fn summarize<W: Write>(found: &Inspection, report: &mut Report<W>) -> io::Result<()> {
@@ -176,9 +176,9 @@ fn summarize<W: Write>(found: &Inspection, report: &mut Report<W>) -> io::Result
                 format!("entries {first} to {}", state.last)
             };
             let base = base.map_or(String::new(), |base| format!(" after a snapshot up to {base}"));
-            let verdict = if is_intact { "intact" } else { "not intact" };
+            let soundness = if is_intact { "intact" } else { "not intact" };
             let (commit, hard_state) = (state.commit_index, hard_state_text(&state.hard_state));
-            format!("{verdict}: {entries}{base}; committed at least up to {commit}; {hard_state}")
+            format!("{soundness}: {entries}{base}; committed at least up to {commit}; {hard_state}")
         },
         || {
             json!({
@@ -208,19 +208,19 @@ fn print_fault<W: Write>(fault: &OpenError, report: &mut Report<W>) -> io::Resul
     )
 }
 
-fn verdict(faults: &[OpenError]) -> Verdict {
+fn soundness(faults: &[OpenError]) -> Soundness {
     let is_damage = |fault: &OpenError| {
         matches!(fault, OpenError::Damaged(_) | OpenError::UnknownVersion { .. })
     };
     let is_foreign = |fault: &OpenError| matches!(fault, OpenError::Foreign { .. });
     if faults.iter().any(is_damage) {
-        Verdict::Damaged
+        Soundness::Damaged
     } else if faults.iter().any(is_foreign) {
-        Verdict::Foreign
+        Soundness::Foreign
     } else if faults.is_empty() {
-        Verdict::Intact
+        Soundness::Intact
     } else {
-        Verdict::Unreadable
+        Soundness::Unreadable
     }
 }
 

@@ -30,7 +30,7 @@ Exit codes:
 
 /// The result as an exit code. 11 and 12 have similar meanings in the `raft` process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
+enum Soundness {
     Intact = 0,
     Unreadable = 4,
     Damaged = 11,
@@ -135,9 +135,9 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Option<ExitCode> {
     })
 }
 
-fn exit_code(outcome: io::Result<Verdict>) -> ExitCode {
+fn exit_code(outcome: io::Result<Soundness>) -> ExitCode {
     match outcome {
-        Ok(verdict) => ExitCode::from(verdict as u8),
+        Ok(soundness) => ExitCode::from(soundness as u8),
         // The reader of the pipe, such as `head`, needs no more output.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(error) => {
@@ -148,7 +148,7 @@ fn exit_code(outcome: io::Result<Verdict>) -> ExitCode {
 }
 
 impl Tool {
-    fn run(self) -> io::Result<Verdict> {
+    fn run(self) -> io::Result<Soundness> {
         let report = |output: Output| Report::new(output.output, io::stdout().lock());
         match self {
             Self::Log(LogTool::Dump { place, from, to, output }) => {

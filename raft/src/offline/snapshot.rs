@@ -7,15 +7,15 @@ use serde_json::json;
 
 use super::read_only::ReadOnlyDisk;
 use super::report::{Report, id_json, membership_json, membership_text};
-use super::{Verdict, wrong_file};
+use super::{Soundness, wrong_file};
 use crate::session::SessionTableHeader;
 use crate::snapshots::storage::{self, Inspection, SnapshotError};
 
 /// Prints the contents of a snapshot, and whether it is intact.
-pub(super) fn inspect<W: Write>(file: &Path, report: &mut Report<W>) -> io::Result<Verdict> {
+pub(super) fn inspect<W: Write>(file: &Path, report: &mut Report<W>) -> io::Result<Soundness> {
     if !file.metadata().map_or(file != Path::new("-"), |kind| kind.is_file() || kind.is_dir()) {
         report.error(&format!("{} is not a file. Write it to a file first", file.display()))?;
-        return Ok(Verdict::Unreadable);
+        return Ok(Soundness::Unreadable);
     }
     let fault = match storage::inspect(&ReadOnlyDisk::Strict, file) {
         Ok(mut found) => {
@@ -26,7 +26,7 @@ pub(super) fn inspect<W: Write>(file: &Path, report: &mut Report<W>) -> io::Resu
     };
     let Some(fault) = fault.map(wrong_file::explain) else {
         report.line(|| "intact", || json!({"type": "verdict", "whole": true}))?;
-        return Ok(Verdict::Intact);
+        return Ok(Soundness::Intact);
     };
     if let SnapshotError::Damaged(damage) = &fault {
         report.line(
@@ -38,7 +38,7 @@ pub(super) fn inspect<W: Write>(file: &Path, report: &mut Report<W>) -> io::Resu
     }
     let is_damage =
         matches!(fault, SnapshotError::Damaged(_) | SnapshotError::UnknownVersion { .. });
-    Ok(if is_damage { Verdict::Damaged } else { Verdict::Unreadable })
+    Ok(if is_damage { Soundness::Damaged } else { Soundness::Unreadable })
 }
 
 fn describe<W: Write>(found: &Inspection, report: &mut Report<W>) -> io::Result<()> {

@@ -30,14 +30,14 @@ pub(crate) fn explain(mut error: SnapshotError) -> SnapshotError {
 
 /// Knows gzip, zstd, xz, bzip2 and zip.
 fn is_compressed(path: &Path) -> bool {
-    let marks: [&[u8]; 5] =
+    let signatures: [&[u8]; 5] =
         [b"\x1f\x8b\x08", b"\x28\xb5\x2f\xfd", b"\xfd7zX", b"BZh", b"PK\x03\x04"];
     let mut head = [0; 4];
     File::open(path).and_then(|mut file| file.read_exact(&mut head)).is_ok()
-        && marks.iter().any(|mark| head.starts_with(mark))
+        && signatures.iter().any(|signature| head.starts_with(signature))
 }
 
-/// Looks for the mark of bbolt, after the header of the first page.
+/// Looks for the signature of bbolt, after the header of the first page.
 fn is_from_etcd(path: &Path) -> bool {
     let mut head = [0; 20];
     File::open(path).and_then(|mut file| file.read_exact(&mut head)).is_ok()

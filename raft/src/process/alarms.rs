@@ -54,7 +54,7 @@ pub(super) async fn run(server: ClientServer, failed: mpsc::Sender<FatalError>) 
         history.observe(health.failure.as_deref(), &server.shared.reports, now);
         if let Some(proof) = condition.refusal.filter(|_| condition.may_start_over) {
             let end =
-                start_over::mark(node).map_or_else(Into::into, |()| FatalError::Refused(proof));
+                start_over::order(node).map_or_else(Into::into, |()| FatalError::Refused(proof));
             // If the queue is full, the process is already ending.
             return drop(failed.try_send(end));
         }

@@ -141,7 +141,7 @@ impl Opened {
         other_cluster::check(&config, &node, is_alone).await?;
         let is_sole_voter = membership.is_some_and(|newest| newest.is_sole_voter(node.id));
         if is_sole_voter && other_cluster::finds_twin(&config, &node).await {
-            start_over::mark(&node)?;
+            start_over::order(&node)?;
             return Err(RunError::Refused(Proof::RunsTwice));
         }
         Ok(Self { config, node, founding, remembered, files, stored, listeners, jump })

@@ -73,7 +73,7 @@ impl<L: Launcher> Starter for Runner<L> {
             let node = config.data_dir.with_file_name("");
             let open = |directory: &Path| {
                 let program = self.open(directory, Some(choice))?;
-                Ok(any_program(program, Setup::for_trial(tables::Scrutiny::beside(&node))))
+                Ok(any_program(program, Setup::for_trial(tables::CheckedMigrations::beside(&node))))
             };
             run_machine(config, open, stop.map(drop)).await
         })

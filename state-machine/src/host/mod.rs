@@ -228,13 +228,13 @@ impl<M: Machine, T> Host<M, T> {
             Ok(entries) => entries,
             Err(refused) => return Ok(vec![(ticket, Err(refused))]),
         };
-        let unmarked =
+        let before_keeping =
             if self.machine.has_timers() { request.entries.unmarked() } else { entries.len() };
         let level = request.entries.level();
         let first_index = request.first_index;
         let callers =
             request.entries.callers().map(|(at, name)| (first_index + at as u64, name)).collect();
-        let batch = Batch { first_index, entries, unmarked, level, callers, ticket };
+        let batch = Batch { first_index, entries, before_keeping, level, callers, ticket };
         let expected = self.machine.applied().index + 1;
         if batch.first_index > expected {
             if !self.machine.is_running() {
@@ -269,7 +269,7 @@ impl<M: Machine, T> Host<M, T> {
         now: Instant,
         batch: Batch<T>,
     ) -> Result<(T, Result<Applied, ApplyError>), MachineError> {
-        let Batch { first_index, entries, unmarked, level, callers, ticket } = batch;
+        let Batch { first_index, entries, before_keeping, level, callers, ticket } = batch;
         let known = usize::try_from(self.machine.applied().index + 1 - first_index)
             .unwrap_or(usize::MAX)
             .min(entries.len());
@@ -279,7 +279,7 @@ impl<M: Machine, T> Host<M, T> {
         if let Some(last) = new.last() {
             self.machine.follow_level(level);
             self.machine.follow_callers(&callers);
-            let (dropping, keeping) = new.split_at(unmarked.saturating_sub(known));
+            let (dropping, keeping) = new.split_at(before_keeping.saturating_sub(known));
             for (part, keeps) in [(dropping, false), (keeping, true)] {
                 if !part.is_empty() {
                     self.machine.keep_failed_work(keeps);

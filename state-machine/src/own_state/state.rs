@@ -399,7 +399,7 @@ mod tests {
         number: f64,
         seats: BTreeMap<(u8, u8), bool>,
         #[serde(skip)]
-        is_marked: bool,
+        has_changed: bool,
     }
 
     impl State for Sample {
@@ -408,7 +408,7 @@ mod tests {
         fn apply(&mut self, command: &[u8], context: &mut Context) -> Outcome {
             match str::from_utf8(command)? {
                 "seat" => self.seats = [((1, 1), true)].into(),
-                "mark" => self.is_marked = true,
+                "change" => self.has_changed = true,
                 number => self.number = number.parse().or(Err("no number"))?,
             }
             Ok(context.index.to_string().into())
@@ -450,7 +450,7 @@ mod tests {
     #[test]
     fn state_that_cannot_be_saved_exactly_gets_no_snapshot() {
         for (command, reason) in
-            [("seat", "`save` failed"), ("inf", "`load` failed"), ("mark", "another state")]
+            [("seat", "`save` failed"), ("inf", "`load` failed"), ("change", "another state")]
         {
             let mut machine = InMemory::new(Sample::default());
             machine.apply(&[Entry::with_command(command)]).unwrap();

@@ -43,7 +43,7 @@ impl CommandLine {
         static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
         let _turn = locked(&ONE_AT_A_TIME);
         let lock = lock::acquire(&self.lock)?;
-        let process = ChildProcess::start(&self.command, socket, lock::mark(&self.lock))?;
+        let process = ChildProcess::start(&self.command, socket, lock::owner(&self.lock))?;
         let pid = process.child.id().to_string();
         lock::record(lock, &process.child)?;
         let program = self.command.first().map(|program| program.display().to_string());
@@ -89,7 +89,7 @@ impl ChildProcess {
     pub(super) fn start(
         command: &[OsString],
         socket: Option<&Path>,
-        mark: Option<String>,
+        owner: Option<String>,
     ) -> Result<ChildProcess, ProgramError> {
         let (variables, command) = without_env(command);
         let (program, arguments) = command.split_first().expect("the settings require a program");
@@ -104,7 +104,7 @@ impl ChildProcess {
             .args(arguments)
             .envs(socket.map(|path| (SOCKET_VARIABLE, path)))
             .env(PROGRAM_VARIABLE, "1")
-            .envs(mark.map(|mark| (lock::MARK_VARIABLE, mark)))
+            .envs(owner.map(|owner| (lock::OWNER_VARIABLE, owner)))
             // Sets have the same order on all nodes. The helper file would start Python again for it.
             .env("PYTHONHASHSEED", std::env::var_os("PYTHONHASHSEED").unwrap_or_else(|| "0".into()))
             .env_remove(SUPERVISOR_VARIABLE)

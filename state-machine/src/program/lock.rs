@@ -30,7 +30,7 @@ use super::processes::{Seen, wait_for};
 
 /// Name of the locked file, in the directory of a state machine.
 pub(crate) const LOCK_FILE: &str = "program.lock";
-pub(super) const MARK_VARIABLE: &str = "STARTED_BY_OUTRIGGER_IN";
+pub(super) const OWNER_VARIABLE: &str = "STARTED_BY_OUTRIGGER_IN";
 
 const DOING: &str = "lock the program's directory";
 const HIDDEN: &str = "a process that this user cannot inspect holds program.lock. It may be an \
@@ -76,7 +76,7 @@ pub(crate) fn end_holder(path: &Path) {
 
 /// Names the directory of a lock. Its path could be the same in another container, and its inode
 /// that of a deleted one.
-pub(super) fn mark(path: &Path) -> Option<String> {
+pub(super) fn owner(path: &Path) -> Option<String> {
     let directory = path.parent()?.metadata().ok()?;
     let birth = directory.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     Some(format!(
@@ -90,13 +90,13 @@ pub(super) fn mark(path: &Path) -> Option<String> {
 /// Returns all that was started under this lock, also daemons, unless they have lost both their
 /// parent and their environment.
 pub(super) fn descendants(path: &Path) -> Vec<Seen> {
-    let Some(mark) = mark(path) else { return Vec::new() };
-    let mark = format!("{MARK_VARIABLE}={mark}");
-    let is_marked = |process: &Seen| {
+    let Some(owner) = owner(path) else { return Vec::new() };
+    let owner = format!("{OWNER_VARIABLE}={owner}");
+    let is_ours = |process: &Seen| {
         let variables = fs::read(process.file("environ")).unwrap_or_default();
-        variables.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes())
+        variables.split(|byte| *byte == 0).any(|variable| variable == owner.as_bytes())
     };
-    let (mut found, mut others): (Vec<_>, Vec<_>) = Seen::all().partition(is_marked);
+    let (mut found, mut others): (Vec<_>, Vec<_>) = Seen::all().partition(is_ours);
     let mut next = 0;
     while let Some(&Seen { id, .. }) = found.get(next) {
         found.extend(others.extract_if(.., |process| process.parent == id));

@@ -41,7 +41,7 @@ pub(crate) use self::entries::{Fault, Tables, Terms, has_time};
 pub use self::reads::queries::WARNINGS_QUERY;
 pub(crate) use self::reads::{Database, Reader, query_failed, unavailable};
 pub use self::schema::migrations::CHECKED_VARIABLE;
-pub(crate) use self::schema::{Declaration, Scrutiny, Stray, of_node};
+pub(crate) use self::schema::{CheckedMigrations, Declaration, Stray, of_node};
 pub use self::sql::describe_writes;
 pub use self::sql::disk::{bytes_of_tables, check_room};
 pub(crate) use self::sql::{advice::warn_once, disk::DIRECTORY};

@@ -7,7 +7,7 @@ use super::query_workers::QueryWorkers;
 use crate::machine::MachineError;
 use crate::program::shared_effects::SharedEffects;
 use crate::program::{Instance, Launcher};
-use crate::tables::{self, Scrutiny, Tables};
+use crate::tables::{self, CheckedMigrations, Tables};
 
 /// How a program gets its tables. It is fixed before `hello` tells whether the program wants any.
 pub(crate) struct Setup<L: Launcher> {
@@ -24,7 +24,7 @@ pub(crate) struct Setup<L: Launcher> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Node,
-    Trial(Scrutiny),
+    Trial(CheckedMigrations),
     /// `outrigger check`, or the simulator.
     Test,
 }
@@ -44,8 +44,8 @@ impl<L: Launcher> Setup<L> {
         Self { shared_effects: Some(shared), ..self }
     }
 
-    pub(crate) fn for_trial(scrutiny: Scrutiny) -> Self {
-        Self { purpose: Purpose::Trial(scrutiny), ..Self::for_node(None) }
+    pub(crate) fn for_trial(checked_migrations: CheckedMigrations) -> Self {
+        Self { purpose: Purpose::Trial(checked_migrations), ..Self::for_node(None) }
     }
 
     pub(crate) fn for_test(reverses_rows: bool) -> Self {
@@ -88,10 +88,10 @@ impl<L: Launcher> Setup<L> {
         let is_new = is_started_by_node
             && tables.applied().index == 0
             && std::env::var_os(tables::CHECKED_VARIABLE).is_some();
-        tables.scrutiny = match self.purpose {
-            Purpose::Node if !is_new => Scrutiny::ByLevel,
-            Purpose::Node | Purpose::Test => Scrutiny::All,
-            Purpose::Trial(scrutiny) => scrutiny,
+        tables.checked_migrations = match self.purpose {
+            Purpose::Node if !is_new => CheckedMigrations::ByLevel,
+            Purpose::Node | Purpose::Test => CheckedMigrations::All,
+            Purpose::Trial(checked_migrations) => checked_migrations,
         };
         tables.proofs.version = program.version().filter(|_| self.is_node());
         tables.proofs.can_go_back = program.can_go_back();

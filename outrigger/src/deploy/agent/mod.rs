@@ -26,7 +26,7 @@ use rustix::fs::Mode;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 
-use super::messages::{Facts, Failure, MARK, Request, SILENCE};
+use super::messages::{ANSWER_PREFIX, Facts, Failure, Request, SILENCE};
 use super::setup::UNWATCHED;
 use crate::base::output::print;
 use crate::base::waiting::pause;
@@ -77,7 +77,7 @@ pub(super) fn serve() -> Result<ExitCode> {
             let answer =
                 serde_json::from_str(&line).map_err(Into::into).and_then(|it| agent.answer(it));
             print(&format!(
-                "\n{MARK}{}\n",
+                "\n{ANSWER_PREFIX}{}\n",
                 json!(answer.map_err(|error| Failure(error.to_string())))
             ));
         }

@@ -36,7 +36,7 @@ impl Layout {
         let pieces = match encoding {
             Encoding::Protobuf => range_pieces(&range, &mut sizes.into_iter()),
             Encoding::Json => {
-                mark_holes([&mut range], &sizes);
+                fill_holes([&mut range], &sizes);
                 json_pieces(&range, sizes)
             }
         };
@@ -47,7 +47,7 @@ impl Layout {
         let pieces = match encoding {
             Encoding::Protobuf => txn_pieces(txn, &mut sizes.into_iter()),
             Encoding::Json => {
-                mark_holes(inquiry::ranges(&mut txn), &sizes);
+                fill_holes(inquiry::ranges(&mut txn), &sizes);
                 json_pieces(&txn, sizes)
             }
         };
@@ -127,14 +127,14 @@ fn field(number: u32, mut message: Vec<Piece>) -> Vec<Piece> {
 }
 
 /// Gives each range with pairs an empty one. Nothing else in an answer is `[{}]` in JSON.
-fn mark_holes<'a>(ranges: impl IntoIterator<Item = &'a mut RangeResponse>, sizes: &[u64]) {
+fn fill_holes<'a>(ranges: impl IntoIterator<Item = &'a mut RangeResponse>, sizes: &[u64]) {
     for (range, _) in ranges.into_iter().zip(sizes).filter(|(_, bytes)| **bytes > 0) {
         range.kvs = vec![KeyValue::default()];
     }
 }
 
-fn json_pieces(marked: &impl Json, sizes: Vec<u64>) -> Vec<Piece> {
-    let text = marked.to_json(&[]).to_string().replace("[{}]", "[\0]");
+fn json_pieces(answer: &impl Json, sizes: Vec<u64>) -> Vec<Piece> {
+    let text = answer.to_json(&[]).to_string().replace("[{}]", "[\0]");
     let mut holes = sizes.into_iter().filter(|bytes| *bytes > 0).map(Piece::Hole);
     let pieces = text.split('\0').flat_map(|text| [Some(Piece::Text(text.into())), holes.next()]);
     pieces.flatten().collect()

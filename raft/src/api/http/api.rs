@@ -158,7 +158,7 @@ pub(super) struct Stale(pub(super) Option<u64>);
 
 impl Stale {
     /// Adds the header to the response, or to the problem.
-    pub(super) fn mark(self, response: impl IntoResponse) -> Response {
+    pub(super) fn add_to(self, response: impl IntoResponse) -> Response {
         let mut response = response.into_response();
         response.headers_mut().extend(self.0.map(|ms| (headers::STALE_MS, ms.into())));
         response

@@ -56,7 +56,7 @@ pub(super) async fn get(api: Api, request: Request) -> Result<Response, Problem>
     let (options, key) = (api.read_options(&head)?, key(&head.uri)?);
     let query = encode(&Command::Gets { key })?;
     let Answered { index, result, stale } = api.query(options, query).await?;
-    Ok(stale.mark(value(&head, index, &result)))
+    Ok(stale.add_to(value(&head, index, &result)))
 }
 
 fn value(head: &Parts, index: u64, result: &Bytes) -> Result<Response, Problem> {

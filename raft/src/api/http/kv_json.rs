@@ -50,7 +50,7 @@ pub(super) async fn list(api: Api, head: Parts) -> Result<Response, Problem> {
     let list = decode_list(&result).map_err(|_malformed| wrong_machine().at(index))?;
     let mut document = list.to_json();
     document["read_index"] = json!(index);
-    Ok(stale.mark(body::json(index, &document)))
+    Ok(stale.add_to(body::json(index, &document)))
 }
 
 /// Returns a parameter as bytes. Parsing it as text would change bytes that are not UTF-8.

@@ -30,7 +30,7 @@ pub(super) async fn query(api: Api, request: Request) -> Result<Response, Proble
     let options = api.read_options(&head)?;
     let query = body::read(body, MAX_COMMAND_BYTES).await?;
     let Answered { index, result, stale } = api.query(options, query).await?;
-    Ok(stale.mark(body::raw(index, result)))
+    Ok(stale.add_to(body::raw(index, result)))
 }
 
 pub(super) async fn open_session(api: Api, head: Parts) -> Result<Response, Problem> {

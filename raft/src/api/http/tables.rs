@@ -82,7 +82,7 @@ pub(super) async fn openapi(api: Api, head: Parts) -> Result<Response, Problem> 
 async fn ask(api: &Api, options: RequestOptions, query: Bytes) -> Result<Response, Problem> {
     let answered = api.query(options, query).await;
     let Answered { index, result, stale } = answered.map_err(Problem::with_refusal)?;
-    Ok(stale.mark(json(index, result)))
+    Ok(stale.add_to(json(index, result)))
 }
 
 /// Another state machine would give the text a meaning of its own.

@@ -10,11 +10,11 @@ use crate::wal::DiskFile;
 const MAGIC: [u8; 8] = *b"OUTRPADS";
 const BLOCK_BYTES: u64 = 512;
 const DIGEST_BYTES: u64 = 32;
-const MARK_BYTES: u64 = 16;
+const FOOTER_BYTES: u64 = 16;
 
 /// Returns what stands between a snapshot of this length and the SHA-256.
 pub fn padding(bytes: u64) -> Vec<u8> {
-    let zeros = (bytes + MARK_BYTES).next_multiple_of(BLOCK_BYTES) - MARK_BYTES;
+    let zeros = (bytes + FOOTER_BYTES).next_multiple_of(BLOCK_BYTES) - FOOTER_BYTES;
     (bytes..zeros).map(|_| 0).chain(bytes.to_le_bytes()).chain(MAGIC).collect()
 }
 
@@ -24,7 +24,7 @@ pub(super) fn unpadded_bytes(file: &dyn DiskFile) -> io::Result<u64> {
     if bytes < BLOCK_BYTES || bytes % BLOCK_BYTES != DIGEST_BYTES {
         return Ok(bytes);
     }
-    let (mut mark, at) = ([[0; 8]; 2], bytes - DIGEST_BYTES - MARK_BYTES);
-    file.read_at(mark.as_flattened_mut(), at)?;
-    Ok(if mark[1] == MAGIC { u64::from_le_bytes(mark[0]).min(at) } else { bytes })
+    let (mut footer, at) = ([[0; 8]; 2], bytes - DIGEST_BYTES - FOOTER_BYTES);
+    file.read_at(footer.as_flattened_mut(), at)?;
+    Ok(if footer[1] == MAGIC { u64::from_le_bytes(footer[0]).min(at) } else { bytes })
 }

@@ -16,7 +16,7 @@ use serde_json::value::RawValue;
 use super::Outcome;
 use super::context::{Change, timer_id};
 use super::work::{Failure, Task};
-use crate::checksum::TRAILER_MARK;
+use crate::checksum::TRAILER_NAME;
 use crate::machine::{Agenda, Bytes, Effect, Position};
 
 /// More would make one entry slow. The others fire at the next entries.
@@ -229,10 +229,10 @@ impl Plans {
 /// Returns what is before the last line of a trailer, and the length that this line names.
 fn footer(snapshot: &[u8]) -> Option<(&[u8], usize)> {
     let (rest, last) = snapshot.split_at(snapshot.len().checked_sub(last_line(0).len())?);
-    let (mark, bytes) = serde_json::from_slice::<(&str, usize)>(last).ok()?;
-    (mark == TRAILER_MARK).then_some((rest, bytes))
+    let (name, bytes) = serde_json::from_slice::<(&str, usize)>(last).ok()?;
+    (name == TRAILER_NAME).then_some((rest, bytes))
 }
 
 fn last_line(bytes: usize) -> String {
-    format!("[\"{TRAILER_MARK}\",{bytes:>20}]\n")
+    format!("[\"{TRAILER_NAME}\",{bytes:>20}]\n")
 }

@@ -143,7 +143,8 @@ impl Tables {
             sql.db.query_one("SELECT time_ms FROM outrigger_position", [], |row| row.get(0));
         let time_ms = time_ms.map(i64::cast_unsigned).map_err(failure(doing))?;
         sql.level.set(self.level);
-        let pending = migrations::Pending::of(sql, &self.declaration, self.scrutiny.unchecked())?;
+        let pending =
+            migrations::Pending::of(sql, &self.declaration, self.checked_migrations.unchecked())?;
         // The log has them, and before them perhaps the repair of the data at which they would fail now.
         if is_scratch || self.level < RESULTS_LEVEL {
             pending.try_out(time_ms)?;

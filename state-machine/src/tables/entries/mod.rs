@@ -31,7 +31,7 @@ pub(crate) use self::once::Terms;
 use self::proof::Proofs;
 pub use self::proof::note_trial;
 use super::reads::Database;
-use super::schema::{Declaration, Scrutiny, editions, migrations, schedules};
+use super::schema::{CheckedMigrations, Declaration, editions, migrations, schedules};
 use super::sql::{Sql, disk, failure};
 use super::storage::{OPENING, Storage};
 use super::work::{self, EffectTerms};
@@ -54,7 +54,7 @@ pub(crate) struct Tables {
     pub(crate) proofs: Proofs,
     /// The time of the last edit that the node has run itself.
     edited_ms: Option<u64>,
-    pub(crate) scrutiny: Scrutiny,
+    pub(crate) checked_migrations: CheckedMigrations,
     agenda: Agenda,
     /// Whether failed work causes a warning in the agenda, as a trial expects.
     pub(crate) warns: bool,
@@ -91,7 +91,7 @@ impl Tables {
             is_behind: false,
             proofs: Proofs::default(),
             edited_ms: None,
-            scrutiny: Scrutiny::default(),
+            checked_migrations: CheckedMigrations::default(),
             agenda: Agenda::default(),
             warns: false,
             callers: Callers::default(),
@@ -108,10 +108,14 @@ impl Tables {
     /// Takes the program that has just started. Its migrations run at the next entry with a time.
     pub(crate) fn serve(&mut self, declaration: Arc<Declaration>) -> Result<(), MachineError> {
         self.undo().map_err(failure("undoing a batch"))?;
-        schedules::admit(&declaration.schedules, self.scrutiny, &self.database().path)?;
-        declaration.admit_flaws(self.scrutiny == Scrutiny::All)?;
-        self.is_behind =
-            migrations::admit(&self.sql, &declaration, self.scrutiny, self.applied.index == 0)?;
+        schedules::admit(&declaration.schedules, self.checked_migrations, &self.database().path)?;
+        declaration.admit_flaws(self.checked_migrations == CheckedMigrations::All)?;
+        self.is_behind = migrations::admit(
+            &self.sql,
+            &declaration,
+            self.checked_migrations,
+            self.applied.index == 0,
+        )?;
         self.database().numbers.declare(&declaration);
         self.database().announcer.everything();
         self.proofs.has_edition = declaration.edition.is_some();

@@ -212,7 +212,7 @@ impl Once<'_> {
 
 fn migrate(tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
     tables.sql.guard().enter((index, time_ms), None, Some(Secret::default()));
-    let all = migrations::run_pending(&tables.sql, &tables.declaration, tables.scrutiny)
+    let all = migrations::run_pending(&tables.sql, &tables.declaration, tables.checked_migrations)
         .map_err(|error| unmigrated(index, error))?;
     with_journal(&tables.sql, |Journal { writes, .. }| {
         writes.migrations = all.into_iter().cloned().collect();

@@ -129,14 +129,14 @@ impl Shape {
     }
 
     /// Whether the table has a model for certain: it has a comment of our generator, or the white space of `sqlalchemy`.
-    pub(crate) fn has_mark_of_model(&self) -> bool {
+    pub(crate) fn has_model_comment(&self) -> bool {
         let has = |text: &str| self.create.contains(text);
         has("/* model: ") || has("/* model */") || has(", \n\t") && !has(",\n")
     }
 
     /// Whether `sqlalchemy` may have generated the table from a model. It has its own spellings of times.
     pub(crate) fn is_of_model(&self, db: &Connection) -> Result<bool> {
-        if self.has_mark_of_model() {
+        if self.has_model_comment() {
             return Ok(true);
         }
         if let Some(is_of_model) = has_key_of_model(&self.create) {

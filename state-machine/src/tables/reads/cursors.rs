@@ -43,7 +43,7 @@ pub(super) struct Cursors(Mutex<VecDeque<(String, Arc<Mutex<Cursor>>)>>);
 #[derive(Debug)]
 struct Cursor {
     /// Asks its thread for the next page.
-    wishes: SyncSender<SyncSender<Bytes>>,
+    page_requests: SyncSender<SyncSender<Bytes>>,
     /// The number of pages so far, and the last one.
     count: u64,
     last: Bytes,
@@ -51,7 +51,7 @@ struct Cursor {
 
 struct Writer {
     database: Arc<Database>,
-    wishes: Receiver<SyncSender<Bytes>>,
+    page_requests: Receiver<SyncSender<Bytes>>,
     /// The size of the WAL when the read began.
     wal_bytes: u64,
     text: Vec<u8>,
@@ -72,10 +72,10 @@ pub(super) fn page(
         (_, None) => return End::Value(Bytes::from_static(&[LAST_PAGE])),
         (Some((_, cursor)), _) => cursor,
         (None, Some(0)) => {
-            let (wishes, heard) = sync_channel(1);
+            let (page_requests, heard) = sync_channel(1);
             let writer = Writer {
                 database: Arc::clone(database),
-                wishes: heard,
+                page_requests: heard,
                 wal_bytes: wal_bytes(database),
                 text: Vec::new(),
             };
@@ -84,7 +84,7 @@ pub(super) fn page(
             {
                 return End::Failed(error.to_string());
             }
-            Arc::new(Mutex::new(Cursor { wishes, count: 0, last: Bytes::new() }))
+            Arc::new(Mutex::new(Cursor { page_requests, count: 0, last: Bytes::new() }))
         }
         (None, Some(_)) => return ended(),
     };
@@ -96,7 +96,8 @@ pub(super) fn page(
     let mut cursor = locked(&cursor);
     if number == Some(cursor.count) {
         let (reply, page) = sync_channel(1);
-        let Some(page) = cursor.wishes.send(reply).ok().and_then(|()| page.recv().ok()) else {
+        let Some(page) = cursor.page_requests.send(reply).ok().and_then(|()| page.recv().ok())
+        else {
             return ended();
         };
         (cursor.count, cursor.last) = (cursor.count + 1, page);
@@ -200,14 +201,14 @@ impl Writer {
         let page: Vec<u8> = [first].into_iter().chain(self.text.drain(..bytes)).collect();
         let since = Instant::now();
         while since.elapsed() < IDLE_LIMIT && !self.is_wal_too_long() {
-            match self.wishes.recv_timeout(Duration::from_secs(1)) {
+            match self.page_requests.recv_timeout(Duration::from_secs(1)) {
                 Ok(client) => return client.send(page.into()).ok(),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => break,
             }
         }
         // Later calls must fail, too: a page is lost.
-        self.wishes = sync_channel(0).1;
+        self.page_requests = sync_channel(0).1;
         None
     }
 

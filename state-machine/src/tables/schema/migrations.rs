@@ -5,7 +5,7 @@
 //! are checked at the end.
 //!
 //! A migration that would not run as its author means it, or not alike on all copies, is refused. But
-//! earlier releases have run such migrations, and each new copy must repeat that. So [`Scrutiny`] says which
+//! earlier releases have run such migrations, and each new copy must repeat that. So [`CheckedMigrations`] says which
 //! ones are checked, and a check only refuses: it never changes what a migration does.
 
 mod flaws;
@@ -28,7 +28,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension, params};
 use tracing::warn;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::Scrutiny;
+use super::CheckedMigrations;
 use super::declaration::{Declaration, Stray};
 use crate::machine::MachineError;
 use crate::tables::import;
@@ -52,7 +52,7 @@ const MAX_HABITS: usize = 100;
 /// So many of them are named in a refusal.
 const MAX_REASONS: usize = 5;
 
-impl Scrutiny {
+impl CheckedMigrations {
     /// For a trial beside the node in this directory. If its tables tell nothing, the switch decides.
     pub(crate) fn beside(node: &Path) -> Self {
         // Without checksums, because only the process that writes can check the WAL.
@@ -109,14 +109,14 @@ impl From<rusqlite::Error> for Stop {
 pub(crate) fn admit(
     sql: &Sql,
     declaration: &Declaration,
-    scrutiny: Scrutiny,
+    checked_migrations: CheckedMigrations,
     is_new: bool,
 ) -> Result<bool, MachineError> {
-    let pending = Pending::of(sql, declaration, scrutiny.unchecked())?;
-    match scrutiny {
-        Scrutiny::All => refuse_strays(declaration)?,
-        Scrutiny::After(_) => refuse_blank(pending.checked)?,
-        Scrutiny::ByLevel => warn_of_flaws(sql, declaration)?,
+    let pending = Pending::of(sql, declaration, checked_migrations.unchecked())?;
+    match checked_migrations {
+        CheckedMigrations::All => refuse_strays(declaration)?,
+        CheckedMigrations::After(_) => refuse_blank(pending.checked)?,
+        CheckedMigrations::ByLevel => warn_of_flaws(sql, declaration)?,
     }
     if is_new {
         // A mistake in the first version must not wait for the log.
@@ -130,15 +130,17 @@ pub(crate) fn admit(
 pub(crate) fn run_pending<'a>(
     sql: &'a Sql,
     declaration: &'a Declaration,
-    scrutiny: Scrutiny,
+    checked_migrations: CheckedMigrations,
 ) -> Result<Vec<&'a Migration>, MachineError> {
-    let is_new = scrutiny == Scrutiny::ByLevel && sql.level.get() >= level::SOUND_TABLES;
+    let is_new =
+        checked_migrations == CheckedMigrations::ByLevel && sql.level.get() >= level::SOUND_TABLES;
     let is_first = count_done(&sql.db).map_err(failure(DOING))? == 0;
     // Later, the version store knows which strays an upgrade adds.
     if is_new && is_first {
         refuse_strays(declaration)?;
     }
-    let mut pending = Pending::of(sql, declaration, if is_new { 0 } else { scrutiny.unchecked() })?;
+    let mut pending =
+        Pending::of(sql, declaration, if is_new { 0 } else { checked_migrations.unchecked() })?;
     // Only here is the level certain. A node that starts may have to repeat what an earlier release has admitted.
     // And a program without the edition may have run its first migrations with an earlier release, in another cluster.
     let has_edition = declaration.edition.is_some();

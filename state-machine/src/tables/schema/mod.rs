@@ -20,7 +20,7 @@ pub(crate) use self::declaration::{Declaration, Stray};
 
 /// Which migrations are checked before they run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Scrutiny {
+pub(crate) enum CheckedMigrations {
     /// For tests, and for a cluster that is known to be new.
     #[default]
     All,

@@ -14,7 +14,7 @@ use protocol::machine::timers::Plan;
 use rusqlite::{Connection, Result, params};
 use serde::{Deserialize, Deserializer, de};
 
-use super::Scrutiny;
+use super::CheckedMigrations;
 use crate::machine::{MachineError, Position};
 use crate::tables::sql::{Sql, disk::open_of_node};
 
@@ -115,14 +115,18 @@ pub(crate) fn flaws(all: &Schedules) -> impl Iterator<Item = (&String, &String)>
 }
 
 /// Refuses a flaw, unless the cluster may run it already. `file` is that of the tables.
-pub(crate) fn admit(all: &Schedules, scrutiny: Scrutiny, file: &Path) -> Result<(), MachineError> {
+pub(crate) fn admit(
+    all: &Schedules,
+    checked_migrations: CheckedMigrations,
+    file: &Path,
+) -> Result<(), MachineError> {
     for (rule, why) in flaws(all) {
-        let is_new = match scrutiny {
-            Scrutiny::All => true,
-            Scrutiny::After(_) => open_of_node(file)
+        let is_new = match checked_migrations {
+            CheckedMigrations::All => true,
+            CheckedMigrations::After(_) => open_of_node(file)
                 .and_then(|db| planned(&db))
                 .is_ok_and(|rules| rules.values().all(|it| it != rule)),
-            Scrutiny::ByLevel => false,
+            CheckedMigrations::ByLevel => false,
         };
         if is_new {
             return Err(MachineError::Program(why.clone()));

@@ -14,7 +14,7 @@ use super::times::{self, Moment, Times, has_zone_of_postgres};
 
 /// What stands between the whole part of a number and its fraction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum DecimalMark {
+pub(super) enum DecimalSeparator {
     /// 1,234.56
     Point,
     /// 1.234,56
@@ -52,7 +52,7 @@ pub(super) struct Reading {
     /// Whether the user has said how times are written.
     has_chosen_times: bool,
     shown: Shown,
-    pub(super) mark: Option<DecimalMark>,
+    pub(super) separator: Option<DecimalSeparator>,
     pub(super) order: Option<DateOrder>,
     /// For a column of text: whether it has anything but dates with the day or the month first.
     has_other_text: bool,
@@ -62,7 +62,7 @@ pub(super) struct Reading {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Unclear {
     #[error("can mean two numbers. Add --decimal point or --decimal comma")]
-    Mark,
+    Separator,
     #[error(
         "is no number, or has another decimal mark than its file. Correct the cell, delete the line if it is no row, or add --null WORD for a word that means NULL"
     )]
@@ -103,9 +103,9 @@ fn are_digits(text: &str) -> bool {
     text.bytes().all(|it| it.is_ascii_digit())
 }
 
-/// Returns the number as SQL writes it, if it can have this mark.
-fn number(cell: &str, mark: DecimalMark) -> Option<Cow<'_, str>> {
-    let (point, other) = if mark == DecimalMark::Point { ('.', ',') } else { (',', '.') };
+/// Returns the number as SQL writes it, if it can have this separator.
+fn number(cell: &str, separator: DecimalSeparator) -> Option<Cow<'_, str>> {
+    let (point, other) = if separator == DecimalSeparator::Point { ('.', ',') } else { (',', '.') };
     let unsigned = cell.strip_prefix(['-', '+', '\u{2212}']).unwrap_or(cell);
     let (digits, exponent) = unsigned.split_at(unsigned.find(['e', 'E']).unwrap_or(unsigned.len()));
     let (whole, fraction) = digits.split_once(point).unwrap_or((digits, ""));
@@ -219,13 +219,20 @@ fn proven<T: Copy>(both: [T; 2], fits: impl Fn(T) -> bool) -> Option<T> {
     }
 }
 
-const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
+const SEPARATORS: [DecimalSeparator; 2] = [DecimalSeparator::Point, DecimalSeparator::Comma];
 const ORDERS: [DateOrder; 2] = [DateOrder::Dmy, DateOrder::Mdy];
 
 impl Reading {
     pub(super) fn new(target: Target, has_chosen_times: bool) -> Self {
         let shown = Shown::Nothing;
-        Self { target, has_chosen_times, shown, mark: None, order: None, has_other_text: false }
+        Self {
+            target,
+            has_chosen_times,
+            shown,
+            separator: None,
+            order: None,
+            has_other_text: false,
+        }
     }
 
     /// Whether it is a column of text whose cells get the program's spelling of times.
@@ -269,9 +276,9 @@ impl Reading {
         self.shown = self.shown_with(cell);
         match self.target.kind {
             Kind::Integer | Kind::Number | Kind::Decimal
-                if self.mark.is_none() && !are_digits(cell) =>
+                if self.separator.is_none() && !are_digits(cell) =>
             {
-                self.mark = proven(MARKS, |it| number(cell, it).is_some());
+                self.separator = proven(SEPARATORS, |it| number(cell, it).is_some());
             }
             Kind::Day | Kind::Moment if self.order.is_none() && !is_iso(cell) => {
                 self.order = proven(ORDERS, |it| date(cell, it).is_some());
@@ -298,15 +305,16 @@ impl Reading {
     /// except in a column of integers.
     pub(super) fn read(self, cell: &str, has_commas: bool) -> Result<Cell<'_>, Unclear> {
         let (plain, trimmed) = (|it| Ok(Cell::Plain(it)), cell.trim());
-        let number = || match (self.mark, MARKS.map(|it| number(trimmed, it))) {
-            (Some(mark), [point, comma]) => {
-                if mark == DecimalMark::Point { point } else { comma }.ok_or(Unclear::NoNumber)
+        let number = || match (self.separator, SEPARATORS.map(|it| number(trimmed, it))) {
+            (Some(separator), [point, comma]) => {
+                if separator == DecimalSeparator::Point { point } else { comma }
+                    .ok_or(Unclear::NoNumber)
             }
             (None, [Some(point), Some(comma)])
                 if point != comma
                     && (!has_commas || cell.contains(',') || self.target.kind == Kind::Integer) =>
             {
-                Err(Unclear::Mark)
+                Err(Unclear::Separator)
             }
             (None, [point, comma]) => point.or(comma).ok_or(Unclear::NoNumber),
         };
@@ -461,7 +469,7 @@ mod tests {
             (&["0.125"], Ok("0.125")),
             (&["1.234", "0,5"], Ok("1234")),
             (&["1,234", "0,5"], Ok("1.234")),
-            (&["1.234", "7"], Err(Unclear::Mark)),
+            (&["1.234", "7"], Err(Unclear::Separator)),
             (&["12,34,56"], Err(Unclear::NoNumber)),
             (&["-"], Err(Unclear::NoNumber)),
             (&["5 €"], Err(Unclear::NoNumber)),

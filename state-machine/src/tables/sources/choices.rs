@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use rusqlite::Connection;
 
 use super::SourceError;
-use super::cells::{DateOrder, DecimalMark};
+use super::cells::{DateOrder, DecimalSeparator};
 use super::times::Times;
 use crate::tables::import::shape::{self, Column, Shape, position};
 
@@ -45,7 +45,7 @@ pub struct Choices {
     pub(super) without: Vec<String>,
     /// For CSV: the decimal mark [default: as the cells prove]
     #[arg(long, value_name = "MARK")]
-    pub(super) decimal: Option<DecimalMark>,
+    pub(super) decimal: Option<DecimalSeparator>,
     /// For CSV: how to read a date such as 01/02/2024 [default: as the cells prove]
     #[arg(long, value_name = "ORDER")]
     pub(super) dates: Option<DateOrder>,

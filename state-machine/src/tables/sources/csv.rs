@@ -380,12 +380,12 @@ impl Csv {
         notes.extend(first_blank.map(|line| {
             format!("{}: a line of empty cells is imported as a row. Delete such lines if they are no rows", self.text.line(line))
         }));
-        let mark = readings.iter().flatten().find_map(|it| it.mark);
+        let separator = readings.iter().flatten().find_map(|it| it.separator);
         let order = readings.iter().flatten().find_map(|it| it.order);
         for (it, learnt) in self.uses.iter_mut().zip(readings) {
             if let (Use::Column { reading, .. }, Some(learnt)) = (it, learnt) {
                 *reading = learnt;
-                reading.mark = choices.decimal.or(learnt.mark).or(mark);
+                reading.separator = choices.decimal.or(learnt.separator).or(separator);
                 let is_date = matches!(learnt.target.kind, Kind::Day | Kind::Moment);
                 reading.order = choices.dates.or(learnt.order).or(order.filter(|_| is_date));
                 notes.extend(reading.note_on_times());

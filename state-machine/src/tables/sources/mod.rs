@@ -33,7 +33,7 @@ use rusqlite::types::ValueRef;
 
 pub use self::choices::Choices;
 pub use self::files::Files;
-pub use self::past::{Comeback, Wish};
+pub use self::past::{ReturningRows, RowRequest};
 use crate::tables::import::rows;
 use crate::tables::sql::{Failure, MAX_VALUE_BYTES, Secret, Sql};
 use crate::tables::tools::export::{ExportError, open_body};
@@ -155,12 +155,12 @@ impl<'a, 'b> Slicer<'a, 'b> {
 }
 
 /// A private copy of the tables, on which an import is tried.
-pub struct Rehearsal {
+pub struct ImportTrial {
     sql: Sql,
     steps: u32,
 }
 
-impl Rehearsal {
+impl ImportTrial {
     /// `body` has the body of a snapshot, and is of no use afterwards.
     ///
     /// # Errors

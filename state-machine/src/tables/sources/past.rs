@@ -6,7 +6,7 @@
 //! | `migrated`, `later` | the past in the present schema; the migrations that bring it there |
 //! | `lineage`, `invented` | what these migrations make of each table; the random values and ids that they make up |
 //! | `adopting` | the present values that the old rows take over |
-//! | `cascades`, `strangers` | the rows that come back with a missing row; those that a new row must not get |
+//! | `cascades`, `reused_ids` | the rows that come back with a missing row; those that a new row must not get |
 //! | `outcome` | checks that the written rows equal the old rows |
 
 mod adopting;
@@ -16,7 +16,7 @@ mod later;
 mod lineage;
 mod migrated;
 mod outcome;
-mod strangers;
+mod reused_ids;
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::Path;
@@ -28,7 +28,7 @@ use rusqlite::types::Value;
 
 use self::cascades::Cascade;
 use self::migrated::Migrated;
-use super::{Rehearsal, Sink, Slicer, SourceError};
+use super::{ImportTrial, Sink, Slicer, SourceError};
 use crate::tables::import::merging::{self, Fate, Staged, cells};
 use crate::tables::import::shape::{ROWID, Shape, listed, position};
 use crate::tables::schema::migrations;
@@ -39,7 +39,7 @@ const NEEDS_LEVEL: &str = "needs level 13: upgrade all nodes, and release the le
 
 /// Which rows shall come back, and how.
 #[derive(Clone, Copy, Debug)]
-pub struct Wish<'a> {
+pub struct RowRequest<'a> {
     /// Its present name, or its name at the past moment.
     pub table: &'a str,
     /// `None` chooses all rows.
@@ -57,7 +57,7 @@ pub struct Wish<'a> {
 }
 
 /// The rows that would come back.
-pub struct Comeback {
+pub struct ReturningRows {
     past: Sql,
     present: Sql,
     merge: Merge,
@@ -70,20 +70,23 @@ pub struct Comeback {
     pub migrations: usize,
 }
 
-impl Comeback {
+impl ReturningRows {
     /// `past` and `present` have the bodies of snapshots, and are of no use afterwards.
     ///
     /// # Errors
     /// A snapshot lacks the table, the condition is no SQL, or the rows would not come back as the later migrations leave them.
-    pub fn choose((past, present): (&Path, &Path), wish: &Wish<'_>) -> Result<Self, SourceError> {
+    pub fn choose(
+        (past, present): (&Path, &Path),
+        request: &RowRequest<'_>,
+    ) -> Result<Self, SourceError> {
         let (past, present) = (open_body(past)?, open_body(present)?);
-        let (present, mut notes) = (Rehearsal::of(present)?.sql, Vec::new());
+        let (present, mut notes) = (ImportTrial::of(present)?.sql, Vec::new());
         // The copy must follow the rules of its cluster.
         if !present.has_editions() {
             present.level.set(EDITIONS_LEVEL - 1);
         }
-        let migrated = Migrated::of((&past, &present), wish, &mut notes)?;
-        let (root, Wish { table, merge, .. }) = (&migrated.root, *wish);
+        let migrated = Migrated::of((&past, &present), request, &mut notes)?;
+        let (root, RowRequest { table, merge, .. }) = (&migrated.root, *request);
         if root.is_search && content_of(&root.create) != Content::Own {
             return Err(SourceError::Refused(format!(
                 "the search {table} keeps no texts. Bring back the table that it indexes"
@@ -100,10 +103,10 @@ impl Comeback {
         it.notes.extend(migrated.judge(
             (&it.past, &it.present),
             &it.staged,
-            wish.trusts_parents,
+            request.trusts_parents,
         )?);
-        if !wish.trusts_parents {
-            it.notes.extend(strangers::leave_out(
+        if !request.trusts_parents {
+            it.notes.extend(reused_ids::leave_out(
                 (&it.past.db, &it.present.db),
                 &it.staged,
                 merge.taken,
@@ -116,7 +119,12 @@ impl Comeback {
         }
         let before = outcome::count_rows(&it.present.db, &it.staged)?;
         it.tallies = merging::write(&it.present, &it.staged, merge)?;
-        it.notes.extend(outcome::check(&it.present.db, (&it.staged, &it.tallies), &before, wish)?);
+        it.notes.extend(outcome::check(
+            &it.present.db,
+            (&it.staged, &it.tallies),
+            &before,
+            request,
+        )?);
         it.note_triggers()?;
         Ok(it)
     }

@@ -127,10 +127,10 @@ impl Target {
         Column { name, declared, .. }: &Column,
         times: Option<Times>,
     ) -> rusqlite::Result<Self> {
-        let is_marked = table.has_mark_of_model();
+        let has_comment = table.has_model_comment();
         let is_in_doubt =
-            times.is_none() && !is_marked && (declared == "UUID" || table.is_of_model(schema)?);
-        let is_of_model = times == Some(Times::Sqlalchemy) || is_marked || is_in_doubt;
+            times.is_none() && !has_comment && (declared == "UUID" || table.is_of_model(schema)?);
+        let is_of_model = times == Some(Times::Sqlalchemy) || has_comment || is_in_doubt;
         let kind = if is_decimal(schema, table, name)? {
             Kind::Decimal
         } else if is_of_model && declared == "UUID" {

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use protocol::internal::EDITIONS_LEVEL;
 
 use self::columns::{Catalog, Columns};
-use self::uses::{Use, Verdict};
+use self::uses::{Exactness, Use};
 use super::{Failure, Mode, Sql, advice, has_word, rejected};
 
 /// The comments tell these from the author's own text.
@@ -121,14 +121,14 @@ pub(crate) fn traps_in(statement: &str) -> Vec<Trap> {
 
 fn traps_with(statement: &str, columns: &Columns) -> Vec<Trap> {
     let trap = |found| match found {
-        Use::Compared { unchanged: Verdict::Right, .. } => None,
+        Use::Compared { unchanged: Exactness::Right, .. } => None,
         Use::Compared { place, meets_words, unchanged } => {
             let amount = protocol::machine::failure::one_line(&statement[place]);
             let collation = if meets_words { "decimal_or_text" } else { "decimal" };
             let why = format!(
                 "{amount} needs the order of numbers. Write CAST({amount} AS TEXT) COLLATE {collation}"
             );
-            Some(if unchanged == Verdict::Wrong { Trap::Wrong(why) } else { Trap::Doubtful(why) })
+            Some(if unchanged == Exactness::Wrong { Trap::Wrong(why) } else { Trap::Doubtful(why) })
         }
         Use::Number(place) => {
             let number = &statement[place];

@@ -13,7 +13,7 @@ use protocol::internal::{ORDINARY_SQL_LEVEL, RESULTS_LEVEL};
 use protocol::level::Level;
 use rusqlite::hooks::AuthAction;
 
-use self::ordinary::Verdict;
+use self::ordinary::Permission;
 use self::searching::Searching;
 use super::secret::Secret;
 use super::tokens::code;
@@ -160,19 +160,19 @@ impl Guard {
         let is_checked = self.mode == Mode::Migration && self.is_checked;
         let of_all_levels = denial(self.mode, action)
             .or_else(|| of_checked_migration(action).filter(|_| is_checked));
-        let verdict = self.verdict(action);
+        let permission = self.permission(action);
         if !self.is_ordinary() {
             // Where each copy runs a command, the text of an error can be a part of its result.
             let may_tell = self.level >= RESULTS_LEVEL || self.mode == Mode::Migration;
             let comes_later =
-                may_tell && verdict.is_some_and(|it| !matches!(it, Verdict::Refused(_)));
+                may_tell && permission.is_some_and(|it| !matches!(it, Permission::Refused(_)));
             return of_all_levels.map(|it| if comes_later { NEEDS_LEVEL } else { it });
         }
-        match verdict {
+        match permission {
             None => of_all_levels,
-            Some(Verdict::Allowed) => None,
-            Some(Verdict::Refused(why)) => Some(why),
-            Some(Verdict::OnlyInReads(why)) => match &mut self.phase {
+            Some(Permission::Allowed) => None,
+            Some(Permission::Refused(why)) => Some(why),
+            Some(Permission::OnlyInReads(why)) => match &mut self.phase {
                 _ if self.mode == Mode::Migration => Some(why),
                 Phase::Preparing(reason) => {
                     *reason = Some(why);

@@ -3,7 +3,7 @@
 
 use super::guard::{self, OWN};
 use super::tokens::{Kind, code};
-use super::writes::{Journal, Mark};
+use super::writes::{Journal, Place};
 use super::{Failure, Sql, rejected};
 
 /// Most that are open at a time.
@@ -11,7 +11,7 @@ const MAX_OPEN: usize = 1000;
 
 /// The open ones, each with what the journal had at its beginning.
 #[derive(Default)]
-pub(super) struct Savepoints(Vec<(String, Mark)>);
+pub(super) struct Savepoints(Vec<(String, Place)>);
 
 #[derive(Debug, thiserror::Error)]
 #[error("the savepoint {0} was never released. End it with RELEASE, also after ROLLBACK TO")]
@@ -59,20 +59,20 @@ impl Sql {
                 )));
             }
             order("SAVEPOINT program")?;
-            open.push((name.to_owned(), journal.as_ref().map(Journal::mark).unwrap_or_default()));
+            open.push((name.to_owned(), journal.as_ref().map(Journal::place).unwrap_or_default()));
             return Ok(true);
         }
         let Some(place) = open.iter().rposition(|it| it.0.eq_ignore_ascii_case(name)) else {
             return Err(rejected(format!("no such savepoint: {name}")));
         };
-        let mark = open[place].1;
+        let before = open[place].1;
         for _ in open.drain(place + usize::from(step == Step::RollBack)..) {
             order("RELEASE program")?;
         }
         if step == Step::RollBack {
             order("ROLLBACK TO program")?;
             if let Some(journal) = journal.as_mut() {
-                journal.go_back(mark);
+                journal.go_back(before);
             }
         }
         Ok(true)

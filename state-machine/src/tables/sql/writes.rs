@@ -167,14 +167,14 @@ pub(crate) fn drawn_key(guard: &Guard) -> Option<Vec<u8>> {
 
 /// A place in a journal: the statements before it, and their bytes.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Mark(usize, usize);
+pub(super) struct Place(usize, usize);
 
 /// The writes of the entry that is running.
 pub(crate) struct Journal {
     pub(crate) writes: Writes,
     tables: BTreeSet<String>,
     /// Where the present run begins.
-    run: Mark,
+    run: Place,
     tables_of_run: BTreeSet<String>,
     bytes: usize,
 }
@@ -183,7 +183,7 @@ impl Journal {
     pub(crate) fn new(time_ms: u64, level: Level) -> Self {
         let writes = Writes { time_ms, level: level.into(), ..Writes::default() };
         let (tables, tables_of_run) = (BTreeSet::new(), BTreeSet::new());
-        Self { writes, tables, run: Mark::default(), tables_of_run, bytes: 0 }
+        Self { writes, tables, run: Place::default(), tables_of_run, bytes: 0 }
     }
 
     /// Notes a statement of the program, which has just run under this guard.
@@ -255,15 +255,15 @@ impl Journal {
     /// Call it with the savepoint of a run.
     pub(crate) fn begin_run(&mut self) {
         self.tables.append(&mut self.tables_of_run);
-        self.run = self.mark();
+        self.run = self.place();
     }
 
-    pub(super) fn mark(&self) -> Mark {
-        Mark(self.writes.statements.len(), self.bytes)
+    pub(super) fn place(&self) -> Place {
+        Place(self.writes.statements.len(), self.bytes)
     }
 
-    /// Forgets the writes after the mark, because they are undone.
-    pub(super) fn go_back(&mut self, Mark(statements, bytes): Mark) {
+    /// Forgets the writes after the place, because they are undone.
+    pub(super) fn go_back(&mut self, Place(statements, bytes): Place) {
         self.writes.statements.truncate(statements);
         self.bytes = bytes;
     }

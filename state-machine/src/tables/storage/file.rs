@@ -43,9 +43,9 @@ pub(crate) fn create_or_check(sql: &Sql, path: &Path) -> Result<Option<Arc<Pages
 
 /// Adds the node's tables to a new file, or to the copy of an export.
 pub(crate) fn create(db: &Connection) -> rusqlite::Result<()> {
-    let marks =
+    let pragmas =
         format!("PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {UNCHECKED}");
-    db.execute_batch(&format!("BEGIN; {SCHEMA} {marks}; COMMIT"))
+    db.execute_batch(&format!("BEGIN; {SCHEMA} {pragmas}; COMMIT"))
 }
 
 /// Lets a closed file in the same directory take the place of the present one, durably.

@@ -11,7 +11,7 @@ use protocol::internal::edits::{Edit, Step};
 
 use super::editing::Pair;
 use super::*;
-use crate::tables::sources::{Choices, Files, Rehearsal, SourceError};
+use crate::tables::sources::{Choices, Files, ImportTrial, SourceError};
 
 const SHOP: &str = r#"
     CREATE TABLE customers (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT NOT NULL UNIQUE ON CONFLICT IGNORE, note TEXT,
@@ -60,9 +60,8 @@ impl Pair {
 
     /// Returns the error, or nothing. A dry run must say the same.
     fn import(&mut self, paths: &[PathBuf], flags: &[&str]) -> String {
-        let mut rehearsal = Rehearsal::open(&self.save("body")).unwrap();
-        let tried =
-            self.open(paths, flags).and_then(|it| it.send(&mut |step, _| rehearsal.take(step)));
+        let mut trial = ImportTrial::open(&self.save("body")).unwrap();
+        let tried = self.open(paths, flags).and_then(|it| it.send(&mut |step, _| trial.take(step)));
         self.import = (self.import.0 + 1, 0);
         let done = self
             .open(paths, flags)

@@ -8,7 +8,7 @@ use protocol::internal::edits::{Merge, Taken, Tally};
 
 use super::editing::Pair;
 use super::*;
-use crate::tables::sources::{Comeback, Wish};
+use crate::tables::sources::{ReturningRows, RowRequest};
 
 const SHOP: &str = "
     CREATE TABLE customers (name TEXT PRIMARY KEY, last_order REFERENCES orders ON DELETE SET NULL);
@@ -28,8 +28,8 @@ const SHOP: &str = "
     INSERT INTO parts SELECT id, 1 FROM items;";
 const CAREFUL: Merge = Merge { taken: Taken::Leave, fires_triggers: true };
 
-fn wish(table: &str, merge: Merge) -> Wish<'_> {
-    Wish {
+fn request(table: &str, merge: Merge) -> RowRequest<'_> {
+    RowRequest {
         table,
         condition: None,
         merge,
@@ -41,20 +41,26 @@ fn wish(table: &str, merge: Merge) -> Wish<'_> {
 }
 
 /// Returns the reason of a refusal as the error.
-fn try_wish(pair: &Pair, past: &Path, wish: &Wish<'_>) -> Result<Comeback, Box<str>> {
+fn try_request(
+    pair: &Pair,
+    past: &Path,
+    request: &RowRequest<'_>,
+) -> Result<ReturningRows, Box<str>> {
     let copy = past.with_extension("copy");
     std::fs::copy(past, &copy).unwrap();
-    Comeback::choose((&copy, &pair.save("present")), wish).map_err(|it| it.to_string().into())
+    ReturningRows::choose((&copy, &pair.save("present")), request)
+        .map_err(|it| it.to_string().into())
 }
 
-fn choose(pair: &Pair, past: &Path, condition: &str, merge: Merge) -> Comeback {
-    try_wish(pair, past, &Wish { condition: Some(condition), ..wish("Orders", merge) }).unwrap()
+fn choose(pair: &Pair, past: &Path, condition: &str, merge: Merge) -> ReturningRows {
+    try_request(pair, past, &RowRequest { condition: Some(condition), ..request("Orders", merge) })
+        .unwrap()
 }
 
-fn send(pair: &mut Pair, comeback: &Comeback) -> Vec<Tally> {
+fn send(pair: &mut Pair, returning: &ReturningRows) -> Vec<Tally> {
     let mut result = Value::Null;
     pair.import = (pair.import.0 + 1, 0);
-    comeback.send(&mut |step, _| pair.step(step).map(|it| result = it)).unwrap();
+    returning.send(&mut |step, _| pair.step(step).map(|it| result = it)).unwrap();
     assert_eq!(pair.rows("PRAGMA foreign_key_check"), "[]");
     serde_json::from_value(result).unwrap()
 }
@@ -78,8 +84,8 @@ fn deleted_rows_come_back_with_their_cascades_and_no_later_row_is_touched() {
     let past = pair.save("past");
     pair.write("DELETE FROM orders; DELETE FROM customers WHERE name = 'bob'; INSERT INTO orders (code) VALUES ('x'), ('y'); UPDATE orders SET code = code");
     pair.write("INSERT INTO orders (id, code) VALUES (20, 'c')");
-    let comeback = choose(&pair, &past, "true", CAREFUL);
-    let orders = &comeback.tallies[0];
+    let returning = choose(&pair, &past, "true", CAREFUL);
+    let orders = &returning.tallies[0];
     assert_eq!(
         [&orders.differing, &orders.refused, &orders.orphans].map(|it| it.named.join(",")),
         ["1..2", "3", "4"]
@@ -89,8 +95,8 @@ fn deleted_rows_come_back_with_their_cascades_and_no_later_row_is_touched() {
 
     // The cluster decides again.
     pair.write("INSERT INTO orders (id, code) VALUES (7, 'z')");
-    let written = send(&mut pair, &comeback);
-    drop(comeback);
+    let written = send(&mut pair, &returning);
+    drop(returning);
     assert_eq!((written[0].added, written[0].differing.named.join(",")), (2, "7".to_owned()));
     assert_eq!(ids(&pair), r#"[["cefxyz","56","56","6"]]"#);
     assert_eq!(pair.rows("SELECT rowid FROM codes('e')"), "[[5]]");
@@ -106,8 +112,8 @@ fn changed_row_is_replaced_only_on_request_and_its_deleted_children_stay_away() 
     let past = pair.save("past");
     pair.write("UPDATE orders SET customer = NULL; DELETE FROM items WHERE id = 1");
     let condition = "customer IN (SELECT customer FROM orders WHERE id = 1) -- in the past";
-    let comeback = choose(&pair, &past, condition, Merge { taken: Taken::Overwrite, ..CAREFUL });
-    assert_eq!(send(&mut pair, &comeback)[0].replaced.count, 6);
+    let returning = choose(&pair, &past, condition, Merge { taken: Taken::Overwrite, ..CAREFUL });
+    assert_eq!(send(&mut pair, &returning)[0].replaced.count, 6);
     assert_eq!(pair.rows("SELECT id FROM orders WHERE customer IS NULL"), "[[4]]");
     assert_eq!(ids(&pair), r#"[["abcdefg","234567","234567","6"]]"#);
 }
@@ -121,8 +127,8 @@ fn rows_come_back_after_a_migration_and_without_triggers_the_search_is_rebuilt()
         .serve(declaration(&[SHOP, "DROP TABLE parts; ALTER TABLE orders ADD state DEFAULT 'old'"]))
         .unwrap();
     pair.write("DELETE FROM orders; DELETE FROM seen");
-    let comeback = choose(&pair, &past, "id < 3", Merge { fires_triggers: false, ..CAREFUL });
-    send(&mut pair, &comeback);
+    let returning = choose(&pair, &past, "id < 3", Merge { fires_triggers: false, ..CAREFUL });
+    send(&mut pair, &returning);
     let all = "SELECT state, (SELECT count(*) FROM items), (SELECT count(*) FROM seen) FROM orders WHERE id IN (SELECT rowid FROM codes('b'))";
     assert_eq!(pair.rows(all), r#"[["old",2,0]]"#);
     pair.write("INSERT INTO orders (code) VALUES ('new')");
@@ -136,23 +142,25 @@ fn undo(
     table: &str,
     merge: Merge,
     trusts_parents: bool,
-) -> (Pair, Comeback) {
+) -> (Pair, ReturningRows) {
     let mut pair = Pair::with(schema);
     let past = pair.save("past");
     pair.write(mistake);
-    let comeback = try_wish(&pair, &past, &Wish { trusts_parents, ..wish(table, merge) }).unwrap();
-    send(&mut pair, &comeback);
-    (pair, comeback)
+    let returning =
+        try_request(&pair, &past, &RowRequest { trusts_parents, ..request(table, merge) }).unwrap();
+    send(&mut pair, &returning);
+    (pair, returning)
 }
 
 /// The cases from here on were found by a review.
 #[test]
 fn child_does_not_go_to_a_new_row_that_may_have_the_id_of_its_parent() {
     let mistake = "UPDATE orders SET customer = NULL WHERE id = 2; DELETE FROM orders WHERE id = 7; DELETE FROM items; INSERT INTO orders (code) VALUES ('new')";
-    let (pair, comeback) = undo(SHOP, mistake, "items", CAREFUL, false);
+    let (pair, returning) = undo(SHOP, mistake, "items", CAREFUL, false);
     assert_eq!(ids(&pair), r#"[["abcdefnew","123456","123456","6"]]"#);
     assert!(
-        comeback.notes[0].contains("--same-parents") && comeback.tallies[0].orphans.named == ["7"]
+        returning.notes[0].contains("--same-parents")
+            && returning.tallies[0].orphans.named == ["7"]
     );
     assert!(ids(&undo(SHOP, mistake, "items", CAREFUL, true).0).contains("1234567"));
 }
@@ -161,10 +169,10 @@ fn child_does_not_go_to_a_new_row_that_may_have_the_id_of_its_parent() {
 fn replaced_row_deletes_no_other_row_whatever_its_table_says() {
     let mistake =
         "UPDATE orders SET code = 'x' WHERE id = 1; INSERT INTO orders (code) VALUES ('a')";
-    let (pair, comeback) =
+    let (pair, returning) =
         undo(SHOP, mistake, "orders", Merge { taken: Taken::Overwrite, ..CAREFUL }, false);
     assert_eq!(
-        (comeback.tallies[0].refused.count, &*pair.rows("SELECT count(*) FROM orders")),
+        (returning.tallies[0].refused.count, &*pair.rows("SELECT count(*) FROM orders")),
         (1, "[[8]]")
     );
 }
@@ -198,14 +206,14 @@ fn search_that_has_only_some_rows_is_not_rebuilt() {
 fn long_chain_whose_first_key_is_taken_stays_away() {
     let schema = "CREATE TABLE chain (id INTEGER PRIMARY KEY, previous INTEGER REFERENCES chain, v); CREATE INDEX links ON chain (previous);
         WITH n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n LIMIT 30000) INSERT INTO chain SELECT i, nullif(i - 1, 0), 0 FROM n";
-    let (_, comeback) = undo(
+    let (_, returning) = undo(
         schema,
         "DELETE FROM chain; INSERT INTO chain (v) VALUES (1)",
         "chain",
         CAREFUL,
         false,
     );
-    assert_eq!(comeback.tallies[0].orphans.named, ["2..30000"]);
+    assert_eq!(returning.tallies[0].orphans.named, ["2..30000"]);
 }
 
 /// Found by a trial: orders came back without their lines, and nothing said which.
@@ -286,7 +294,7 @@ fn new_ids_leave_equal_rows_of_the_same_table_and_are_refused_within_a_longer_ke
     );
     let past = pair.save("past");
     pair.write("DELETE FROM o; INSERT INTO o VALUES (1, 1)");
-    let refusal = try_wish(&pair, &past, &wish("o", NEW_IDS)).err().unwrap();
+    let refusal = try_request(&pair, &past, &request("o", NEW_IDS)).err().unwrap();
     assert!(refusal.contains("by which g refers to l"), "{refusal}");
 }
 
@@ -301,24 +309,28 @@ fn rows_that_a_trigger_would_change_are_refused_and_a_replaced_row_gets_a_note()
          CREATE TRIGGER count AFTER UPDATE OF total ON invoices BEGIN UPDATE invoices SET edits = old.edits + 1; END;
          CREATE TRIGGER fee AFTER INSERT ON invoices BEGIN INSERT INTO lines VALUES (9, new.id, 0); END",
     );
-    let (past, all) = (pair.save("past"), wish("invoices", CAREFUL));
+    let (past, all) = (pair.save("past"), request("invoices", CAREFUL));
     pair.write("DELETE FROM invoices");
-    let refusal = try_wish(&pair, &past, &all).err().unwrap();
+    let refusal = try_request(&pair, &past, &all).err().unwrap();
     assert!(refusal.contains("invoices.total is 60 in place of 30 in the row 1"), "{refusal}");
-    let notes =
-        try_wish(&pair, &past, &Wish { accepts_changes: true, ..all }).unwrap().notes.concat();
+    let notes = try_request(&pair, &past, &RowRequest { accepts_changes: true, ..all })
+        .unwrap()
+        .notes
+        .concat();
     assert!(
         notes.contains("is 60") && notes.contains("add to lines, beside the old rows: 1"),
         "{notes}"
     );
-    let quiet = wish("invoices", Merge { fires_triggers: false, ..CAREFUL });
-    let comeback = try_wish(&pair, &past, &quiet).unwrap();
-    send(&mut pair, &comeback);
-    drop(comeback);
+    let quiet = request("invoices", Merge { fires_triggers: false, ..CAREFUL });
+    let returning = try_request(&pair, &past, &quiet).unwrap();
+    send(&mut pair, &returning);
+    drop(returning);
     assert_eq!(pair.rows("SELECT total, sum(amount) FROM invoices, lines"), "[[30,30]]");
     pair.write("UPDATE invoices SET total = 0");
-    let replacing = wish("invoices", Merge { taken: Taken::Overwrite, ..CAREFUL });
-    assert!(try_wish(&pair, &past, &replacing).unwrap().notes[0].contains("invoices.edits is 2"));
+    let replacing = request("invoices", Merge { taken: Taken::Overwrite, ..CAREFUL });
+    assert!(
+        try_request(&pair, &past, &replacing).unwrap().notes[0].contains("invoices.edits is 2")
+    );
 }
 
 #[test]
@@ -337,7 +349,7 @@ fn children_of_a_generated_key_come_back_and_new_ids_must_not_change_that_key() 
     assert_eq!(pair.rows("SELECT v FROM p JOIN c USING (code)"), r#"[["old"]]"#);
     let past = pair.save("past");
     pair.write("DELETE FROM p; INSERT INTO p VALUES (1, 'new')");
-    let refusal = try_wish(&pair, &past, &wish("p", NEW_IDS)).err().unwrap();
+    let refusal = try_request(&pair, &past, &request("p", NEW_IDS)).err().unwrap();
     assert!(refusal.contains("p.code, which is generated"), "{refusal}");
 }
 

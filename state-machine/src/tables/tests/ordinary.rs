@@ -508,7 +508,7 @@ fn trigger_that_uses_a_rank_goes_on_working_and_a_new_one_is_refused() {
     let trigger = |event, body| format!("{LOCAL} CREATE TRIGGER g {event} BEGIN {body}; END");
     let ranked = "INSERT INTO best SELECT rank FROM local('tea') ORDER BY rank";
     let mut pair = Pair::at(WORKFLOWS_LEVEL, "");
-    pair.leader.tables.scrutiny = Scrutiny::ByLevel;
+    pair.leader.tables.checked_migrations = CheckedMigrations::ByLevel;
     pair.leader
         .tables
         .serve(declaration(&[SCHEMA, &trigger("AFTER INSERT ON t", ranked)]))

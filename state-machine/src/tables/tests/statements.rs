@@ -281,10 +281,10 @@ fn schedule_runs_when_cron_would() {
 
 #[test]
 fn schedule_with_a_flaw_is_refused_unless_its_cluster_runs_it() {
-    let open = |directory: &Path, scrutiny| {
+    let open = |directory: &Path, checked_migrations| {
         let directory = directory.join("machine").join(DIRECTORY);
         let mut tables = Tables::open(&directory, 0, Duration::from_mins(1)).unwrap();
-        tables.scrutiny = scrutiny;
+        tables.checked_migrations = checked_migrations;
         tables
     };
     for (cron, zone, error) in [
@@ -300,9 +300,9 @@ fn schedule_with_a_flaw_is_refused_unless_its_cluster_runs_it() {
             Err(why) => panic!("{why}"),
         };
         let directory = tempfile::tempdir().unwrap();
-        let mut node = open(directory.path(), Scrutiny::ByLevel);
-        let mut trial = open(&directory.path().join("trial"), Scrutiny::After(0));
-        let mut sandbox = open(&directory.path().join("sandbox"), Scrutiny::All);
+        let mut node = open(directory.path(), CheckedMigrations::ByLevel);
+        let mut trial = open(&directory.path().join("trial"), CheckedMigrations::After(0));
+        let mut sandbox = open(&directory.path().join("sandbox"), CheckedMigrations::All);
         for tables in [&mut trial, &mut sandbox] {
             let refusal = tables.serve(Arc::clone(&declaration)).unwrap_err();
             assert!(refusal.to_string().contains(error), "{refusal}");

@@ -35,10 +35,11 @@ pub(super) fn as_asked(args: &str) -> Cow<'_, str> {
         #[serde(borrow, rename = "outrigger.exact")]
         notes: &'a RawValue,
     }
-    const MARK: &str = r#""outrigger.exact":"#;
+    const NOTES_KEY: &str = r#""outrigger.exact":"#;
     let before = || {
-        let Filled { notes } = args.contains(MARK).then(|| serde_json::from_str(args).ok())??;
-        args.strip_suffix('}')?.strip_suffix(notes.get())?.strip_suffix(MARK)
+        let Filled { notes } =
+            args.contains(NOTES_KEY).then(|| serde_json::from_str(args).ok())??;
+        args.strip_suffix('}')?.strip_suffix(notes.get())?.strip_suffix(NOTES_KEY)
     };
     before().map_or(args.into(), |it| format!("{}}}", it.trim_end_matches(',')).into())
 }

@@ -39,13 +39,13 @@ pub(super) fn without_down(sql: &str) -> Cow<'_, str> {
         let before = sql[..it.at].trim_end_matches([' ', '\t', '\u{feff}']);
         before.is_empty() || before.ends_with('\n')
     };
-    let marks = tokens(sql).filter(|it| it.kind == Kind::Comment && begins_line(it));
-    let marks: Vec<_> = marks.filter_map(|it| Some((it.at, begins_up(it.text)?))).collect();
-    if marks.iter().all(|(_, is_up)| *is_up) {
+    let headings = tokens(sql).filter(|it| it.kind == Kind::Comment && begins_line(it));
+    let headings: Vec<_> = headings.filter_map(|it| Some((it.at, begins_up(it.text)?))).collect();
+    if headings.iter().all(|(_, is_up)| *is_up) {
         return sql.into();
     }
     let (mut kept, mut last) = (String::new(), (0, true));
-    for next in marks.into_iter().chain([(sql.len(), true)]) {
+    for next in headings.into_iter().chain([(sql.len(), true)]) {
         let section = &sql[last.0..next.0];
         if last.1 {
             kept.push_str(section);

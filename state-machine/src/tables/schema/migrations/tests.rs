@@ -39,12 +39,12 @@ pub(super) struct Node {
 }
 
 impl Node {
-    pub(super) fn new(scrutiny: Scrutiny, level: level::Level) -> Self {
+    pub(super) fn new(checked_migrations: CheckedMigrations, level: level::Level) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("machine").join(DIRECTORY);
         fs::create_dir_all(&path).unwrap();
         let mut tables = Tables::open(&path, 0, LIMIT).unwrap();
-        (tables.scrutiny, tables.level) = (scrutiny, level);
+        (tables.checked_migrations, tables.level) = (checked_migrations, level);
         Self { tables, directory }
     }
 
@@ -75,7 +75,7 @@ impl Node {
 }
 
 pub(super) fn checked() -> Node {
-    Node::new(Scrutiny::All, level::KNOWN)
+    Node::new(CheckedMigrations::All, level::KNOWN)
 }
 
 /// Each with a part of its refusal.
@@ -118,7 +118,7 @@ fn flawed() -> Vec<(String, &'static str)> {
 
 #[test]
 fn flawed_migration_is_refused_by_name_unless_an_earlier_release_has_run_it() {
-    let mut new = Node::new(Scrutiny::ByLevel, level::SOUND_TABLES);
+    let mut new = Node::new(CheckedMigrations::ByLevel, level::SOUND_TABLES);
     assert_eq!(new.migrate(&[FIRST]), "ok");
     for (sql, reason) in flawed() {
         let is_left_out = foreign::without_down(&sql) != sql;
@@ -126,7 +126,7 @@ fn flawed_migration_is_refused_by_name_unless_an_earlier_release_has_run_it() {
         for told in newest.into_iter().chain([new.migrate(&[FIRST, &sql])]) {
             assert!(told.contains("migration m2") && told.contains(reason), "{sql}: {told}");
         }
-        let mut old = Node::new(Scrutiny::ByLevel, OLD_LEVEL);
+        let mut old = Node::new(CheckedMigrations::ByLevel, OLD_LEVEL);
         assert_eq!(old.migrate(&[FIRST, &sql]), "ok", "{sql}");
         old.tables.level = level::SOUND_TABLES;
         assert_eq!(old.migrate(&[FIRST, &sql, "CREATE TABLE good (a)"]), "ok", "{sql}");
@@ -135,7 +135,7 @@ fn flawed_migration_is_refused_by_name_unless_an_earlier_release_has_run_it() {
 
 #[test]
 fn old_migration_runs_as_it_did_and_causes_a_warning() {
-    let mut node = Node::new(Scrutiny::ByLevel, OLD_LEVEL);
+    let mut node = Node::new(CheckedMigrations::ByLevel, OLD_LEVEL);
     let cut = "UPDATE t SET v = 'a\r\nb'\0; DELETE FROM t";
     assert_eq!(node.migrate(&[FIRST, GOOSE, cut, "ANALYZE sqlite_schema"]), "ok");
     assert_eq!(
@@ -153,10 +153,10 @@ fn old_migration_runs_as_it_did_and_causes_a_warning() {
 
 #[test]
 fn trial_checks_only_what_its_cluster_has_not_run() {
-    let mut node = Node::new(Scrutiny::ByLevel, OLD_LEVEL);
+    let mut node = Node::new(CheckedMigrations::ByLevel, OLD_LEVEL);
     node.migrate(&[FIRST, LOOSE]);
     for level in [OLD_LEVEL, level::SOUND_TABLES] {
-        let trial = || Node::new(Scrutiny::beside(node.directory.path()), level);
+        let trial = || Node::new(CheckedMigrations::beside(node.directory.path()), level);
         assert_eq!(trial().migrate(&[FIRST, LOOSE, "CREATE TABLE good (a)"]), "ok");
         assert!(trial().migrate(&[FIRST, LOOSE, LOOSE]).contains("m3 is refused"));
     }
@@ -211,11 +211,11 @@ fn what_only_looks_like_a_migration_is_refused_in_a_new_cluster() {
     ] {
         let (tables, _directory) = with(&["1.sql", stray]);
         let reason = format!("{} looks like a migration", stray.split('/').next().unwrap());
-        for scrutiny in [Scrutiny::All, Scrutiny::ByLevel] {
-            let told = Node::new(scrutiny, level::SOUND_TABLES).start(&tables);
+        for checked_migrations in [CheckedMigrations::All, CheckedMigrations::ByLevel] {
+            let told = Node::new(checked_migrations, level::SOUND_TABLES).start(&tables);
             assert!(told.contains(&reason), "{told}");
         }
-        assert_eq!(Node::new(Scrutiny::ByLevel, OLD_LEVEL).start(&tables), "ok");
+        assert_eq!(Node::new(CheckedMigrations::ByLevel, OLD_LEVEL).start(&tables), "ok");
     }
     assert!(checked().start(&with(&["1_a/next.sql"]).0).contains("1_a looks like a migration"));
     let harmless = "1.sql README.md .gitkeep .2.sql.swp 1.sql.orig 2.sql~ 1_notes.md atlas.sum \
@@ -230,8 +230,8 @@ fn only_its_entry_decides_about_a_first_migration_that_reads_the_clock() {
             "CREATE TABLE t (at CHECK (at LIKE '{year}-%')); INSERT INTO t VALUES (date('now'))"
         )
     };
-    for scrutiny in [Scrutiny::All, Scrutiny::ByLevel] {
-        assert_eq!(Node::new(scrutiny, level::KNOWN).migrate(&[&since(2001)]), "ok");
+    for checked_migrations in [CheckedMigrations::All, CheckedMigrations::ByLevel] {
+        assert_eq!(Node::new(checked_migrations, level::KNOWN).migrate(&[&since(2001)]), "ok");
     }
     assert!(checked().migrate(&[&since(1970)]).contains("CHECK constraint failed"));
     let mut node = checked();
@@ -291,7 +291,8 @@ fn later_migration_can_say_that_a_flawed_one_has_run() {
     let vouching = "\u{feff}-- outrigger: has run m2\r\n";
     assert_eq!(checked().migrate(&[FIRST, LOOSE, vouching]), "ok");
     assert!(checked().migrate(&[FIRST, LOOSE, vouching, LOOSE]).contains("m4 is refused"));
-    let trial = Node::new(Scrutiny::After(1), level::KNOWN).migrate(&[FIRST, LOOSE, vouching]);
+    let trial =
+        Node::new(CheckedMigrations::After(1), level::KNOWN).migrate(&[FIRST, LOOSE, vouching]);
     assert!(trial.contains("m2 is refused"), "its cluster has run only one: {trial}");
     let itself = format!("{LOOSE}\n{vouching}");
     assert!(checked().migrate(&[FIRST, &itself.replace('\u{feff}', "")]).contains("m2 is refused"));
@@ -313,7 +314,7 @@ fn comment_within_a_trigger_begins_no_down_section() {
 #[test]
 fn migration_above_8_mib_waits_for_the_level() {
     let long = format!("{FIRST} -- {}", "x".repeat(MAX_VALUE_BYTES));
-    let told = Node::new(Scrutiny::ByLevel, OLD_LEVEL).migrate(&[&long]);
+    let told = Node::new(CheckedMigrations::ByLevel, OLD_LEVEL).migrate(&[&long]);
     assert!(told.contains("needs level 8"), "{told}");
 }
 
@@ -323,9 +324,10 @@ fn default_time_hides_no_duplicate_row_of_the_first_migration_at_the_start() {
     let sql = "CREATE TABLE t (id INTEGER PRIMARY KEY, at DEFAULT CURRENT_TIMESTAMP);
                INSERT INTO t (id) VALUES (1), (1)";
     let tables = json!({"migrations": [{"name": "m1", "sql": sql}]});
-    for scrutiny in [Scrutiny::All, Scrutiny::ByLevel] {
+    for checked_migrations in [CheckedMigrations::All, CheckedMigrations::ByLevel] {
         let declaration = Arc::new(Declaration::read(None, &tables).unwrap());
-        let told = Node::new(scrutiny, level::KNOWN).tables.serve(declaration).unwrap_err();
+        let told =
+            Node::new(checked_migrations, level::KNOWN).tables.serve(declaration).unwrap_err();
         assert!(told.to_string().contains("UNIQUE"), "{told}");
     }
 }
@@ -367,7 +369,7 @@ fn trap_in_a_new_migration_is_refused_from_level_13_on() {
     ] {
         let listed = (1..).zip(&texts).map(|(n, sql)| json!({"name": format!("m{n}"), "sql": sql}));
         let tables = json!({"migrations": listed.collect::<Vec<_>>(), "edition": edition});
-        let outcome = Node::new(Scrutiny::All, level).start(&tables);
+        let outcome = Node::new(CheckedMigrations::All, level).start(&tables);
         assert!(
             outcome == expected || expected != "ok" && outcome.contains(expected),
             "{texts:?}: {outcome}"
@@ -377,7 +379,7 @@ fn trap_in_a_new_migration_is_refused_from_level_13_on() {
 
 #[test]
 fn wrong_comparison_that_an_upgrade_adds_is_refused_without_the_edition() {
-    let mut node = Node::new(Scrutiny::All, EDITIONS_LEVEL);
+    let mut node = Node::new(CheckedMigrations::All, EDITIONS_LEVEL);
     let first = json!({"name": "m1", "sql": "CREATE TABLE m (a, b)"});
     assert_eq!(node.start(&json!({"migrations": [&first]})), "ok");
     let view =

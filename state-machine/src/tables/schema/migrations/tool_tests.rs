@@ -230,7 +230,7 @@ fn down_section_runs_only_where_an_earlier_release_has_run_it() {
     // A new node does not know yet at which level its cluster has run them.
     let again = json!({"migrations": [{"name": "1", "sql": GOOSE}, {"name": "2", "sql": "CREATE TABLE u (b)"}]});
     let again = std::sync::Arc::new(Declaration::read(None, &again).unwrap());
-    Node::new(Scrutiny::ByLevel, level::KNOWN).tables.serve(again).unwrap();
+    Node::new(CheckedMigrations::ByLevel, level::KNOWN).tables.serve(again).unwrap();
 }
 
 #[test]
@@ -258,5 +258,5 @@ fn habit_that_sqlite_takes_in_silence_is_a_warning() {
 fn flaw_that_a_library_names_stops_only_a_new_program() {
     let flawed = json!({"flaws": ["nothing checks the amount"]});
     assert!(checked().start(&flawed).contains("nothing checks the amount"));
-    assert_eq!(Node::new(Scrutiny::ByLevel, level::KNOWN).start(&flawed), "ok");
+    assert_eq!(Node::new(CheckedMigrations::ByLevel, level::KNOWN).start(&flawed), "ok");
 }

@@ -40,8 +40,8 @@ pub(super) fn all(past: &Connection, lineage: &Lineage) -> Result<Vec<Cascade>> 
                     && (it.from == old.from || !has_all(&child, &old.from))
             })
         });
-        let marked = links.into_iter().map(|it| (it, false));
-        for (link, is_former) in marked.chain(former.into_iter().map(|it| (it, true))) {
+        let present = links.into_iter().map(|it| (it, false));
+        for (link, is_former) in present.chain(former.into_iter().map(|it| (it, true))) {
             let Some(parent) = Shape::of(past, &link.parent)?.filter(|_| acts(&link)) else {
                 continue;
             };

@@ -7,7 +7,7 @@ use rusqlite::{Connection, OptionalExtension, Result};
 use crate::tables::import::shape::{self, Link, ROWID, Shape};
 use crate::tables::sql::quoted;
 
-const MARK: &str = "bring-back ";
+const TRIGGER_PREFIX: &str = "bring-back ";
 
 /// A table as it was before the migrations.
 pub(super) struct Former {
@@ -33,14 +33,14 @@ pub(super) fn is_numbered(shape: &Shape) -> bool {
 
 impl Lineage {
     /// Call it before the migrations.
-    pub(super) fn mark(past: &Connection) -> Result<Self> {
+    pub(super) fn begin(past: &Connection) -> Result<Self> {
         let mut all = Vec::new();
         for name in shape::names(past)? {
             let (Some(shape), table) = (Shape::of(past, &name)?, quoted(&name)) else { continue };
             if !shape.is_search {
-                let mark = quoted(&format!("{MARK}{name}"));
+                let trigger = quoted(&format!("{TRIGGER_PREFIX}{name}"));
                 past.execute_batch(&format!(
-                    "CREATE TRIGGER {mark} AFTER DELETE ON {table} WHEN 0 BEGIN SELECT 1; END"
+                    "CREATE TRIGGER {trigger} AFTER DELETE ON {table} WHEN 0 BEGIN SELECT 1; END"
                 ))?;
             }
             let highest = format!("SELECT max({ROWID}) FROM {table}");
@@ -64,11 +64,12 @@ impl Lineage {
 
     /// Call it after the migrations.
     pub(super) fn trace(&mut self, past: &Connection) -> Result<()> {
-        let marked = "SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger' AND name = ? || ?";
-        let has_mark = "SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND name GLOB ? || '*' AND tbl_name = ? COLLATE NOCASE";
+        let table_of_trigger =
+            "SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger' AND name = ? || ?";
+        let has_trigger = "SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND name GLOB ? || '*' AND tbl_name = ? COLLATE NOCASE";
         for it in &mut self.0 {
             let name = it.shape.name.as_str();
-            let rebuilt = if past.prepare(has_mark)?.exists([MARK, name])? {
+            let rebuilt = if past.prepare(has_trigger)?.exists([TRIGGER_PREFIX, name])? {
                 None
             } else {
                 Shape::of(past, name)?
@@ -77,7 +78,9 @@ impl Lineage {
                 it.keeps_key = new.key == it.shape.key && (new.is_search || new.key != [ROWID]);
                 (it.now, it.is_rebuilt) = (Some(new.name), true);
             } else {
-                it.now = past.query_one(marked, [MARK, name], |row| row.get(0)).optional()?;
+                it.now = past
+                    .query_one(table_of_trigger, [TRIGGER_PREFIX, name], |row| row.get(0))
+                    .optional()?;
                 it.keeps_key = true;
             }
         }

@@ -9,7 +9,7 @@ use protocol::internal::edits::Taken;
 use super::invented::{self, Random};
 use super::later::{self, Later};
 use super::lineage::Lineage;
-use super::{Wish, adopting};
+use super::{RowRequest, adopting};
 use crate::tables::import::merging::Staged;
 use crate::tables::import::shape::{self, Shape, listed};
 use crate::tables::sources::SourceError;
@@ -66,18 +66,21 @@ impl Migrated {
     /// Leaves `past` in a transaction that is never committed. Adds what the user should know to `notes`.
     pub(super) fn of(
         (past, present): (&Sql, &Sql),
-        wish: &Wish<'_>,
+        request: &RowRequest<'_>,
         notes: &mut Vec<String>,
     ) -> Result<Self, SourceError> {
         let both = (&past.db, &present.db);
-        let later =
-            if wish.migrates { Later::find(both, wish.migrations)? } else { Later::default() };
-        let condition = format!("(\n{}\n)", wish.condition.unwrap_or("true"));
+        let later = if request.migrates {
+            Later::find(both, request.migrations)?
+        } else {
+            Later::default()
+        };
+        let condition = format!("(\n{}\n)", request.condition.unwrap_or("true"));
         if later.names().is_empty() {
             past.db.execute_batch("BEGIN")?;
             let (lineage, random) = Default::default();
             return Ok(Self {
-                root: find_root(past, &lineage, wish.table)?,
+                root: find_root(past, &lineage, request.table)?,
                 condition,
                 lineage,
                 random,
@@ -85,21 +88,22 @@ impl Migrated {
         }
         past.db.execute_batch("PRAGMA cache_size = -32768")?;
         past.guard().time_ms = present.guard().time_ms;
-        let has_condition = wish.condition.is_some();
-        let chosen = if has_condition { choose_keys(past, wish.table, &condition)? } else { None };
-        let mut lineage = Lineage::mark(&past.db)?;
+        let has_condition = request.condition.is_some();
+        let chosen =
+            if has_condition { choose_keys(past, request.table, &condition)? } else { None };
+        let mut lineage = Lineage::begin(&past.db)?;
         let random = Random::of_running(&later, past, &lineage)?;
         later::check_columns(&past.db, &present.db)?;
         lineage.trace(&past.db)?;
         random.adopt(&past.db, &present.db)?;
-        if wish.merge.taken == Taken::Overwrite {
+        if request.merge.taken == Taken::Overwrite {
             notes.extend(adopting::added_columns(both, &lineage)?);
         }
         notes.push(format!(
             "the later migrations have run on the old rows: {}. If one of them has done the damage, add --no-migrations",
             later.names().join(", ")
         ));
-        let root = find_root(past, &lineage, wish.table)?;
+        let root = find_root(past, &lineage, request.table)?;
         let former = lineage.that_is(&root.name).filter(|it| it.keeps_key);
         let has_keys = chosen.zip(former).is_some_and(|(it, former)| it.name == former.shape.name);
         let mut it = Self { root, condition, lineage, random };

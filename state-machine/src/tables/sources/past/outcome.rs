@@ -8,7 +8,7 @@ use protocol::internal::edits::Tally;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Result, Row};
 
-use super::Wish;
+use super::RowRequest;
 use crate::tables::import::merging::{Fate, Staged};
 use crate::tables::import::shape::{Shape, listed};
 use crate::tables::sources::{SHOWN_CHARACTERS, SourceError};
@@ -91,7 +91,7 @@ pub(super) fn check(
     db: &Connection,
     (all, tallies): (&[Staged], &[Tally]),
     before: &[i64],
-    wish: &Wish<'_>,
+    request: &RowRequest<'_>,
 ) -> Result<Vec<String>, SourceError> {
     let (mut changed, mut notes, after) = (Vec::new(), Vec::new(), count_rows(db, all)?);
     for (number, (staged @ Staged { part, .. }, tally)) in all.iter().zip(tallies).enumerate() {
@@ -115,7 +115,7 @@ pub(super) fn check(
             }),
         );
     }
-    if !changed.is_empty() && !wish.accepts_changes {
+    if !changed.is_empty() && !request.accepts_changes {
         return Err(SourceError::Refused(format!(
             "the rows would not be as they were, because after the triggers, {}. Add --no-triggers, or --accept-changes if that is right",
             changed.join("; ")

@@ -25,7 +25,7 @@ pub(super) enum Use {
         place: Range<usize>,
         /// Whether its collation reaches values that need not be numbers.
         meets_words: bool,
-        unchanged: Verdict,
+        unchanged: Exactness,
     },
     /// It is compared with an amount that has a collation. To change that amount would lose its index.
     Number(Range<usize>),
@@ -41,7 +41,7 @@ pub(super) enum Use {
 
 /// How a comparison works as it was written, as far as its text tells.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Exactness {
     /// A column on the other side brings its collation.
     Right,
     Doubtful,
@@ -137,19 +137,19 @@ fn operand_before<'p, 'a>(pieces: &'p [Piece<'a>]) -> &'p [Piece<'a>] {
     &rest[rest.len() - rest.iter().rev().take_while(|it| !ends_operand(it)).count()..]
 }
 
-fn verdict_on(other: &[Piece<'_>], is_ordered: bool) -> Verdict {
+fn verdict_on(other: &[Piece<'_>], is_ordered: bool) -> Exactness {
     let has_collation = other.iter().any(|it| it.has_collation || it.is("COLLATE"));
     match other {
         // In a trigger, these have no affinity.
-        [it] if it.is_name() && !it.first.is(&["new", "old"]) => Verdict::Right,
-        _ if is_number(other) || other.iter().any(|it| it.is(ARITHMETIC)) => Verdict::Wrong,
-        [it, ..] if has_collation && (it.is_quoted() || it.amount.is_some()) => Verdict::Right,
+        [it] if it.is_name() && !it.first.is(&["new", "old"]) => Exactness::Right,
+        _ if is_number(other) || other.iter().any(|it| it.is(ARITHMETIC)) => Exactness::Wrong,
+        [it, ..] if has_collation && (it.is_quoted() || it.amount.is_some()) => Exactness::Right,
         [it] if is_ordered
             && (it.is_quoted() || it.amount.is_some_and(|it| it > Values::Named)) =>
         {
-            Verdict::Wrong
+            Exactness::Wrong
         }
-        _ => Verdict::Doubtful,
+        _ => Exactness::Doubtful,
     }
 }
 
@@ -234,7 +234,7 @@ impl Reader<'_> {
         } else if group.is("(") && group.outer != Clause::Stored {
             // A row of values is there to be compared.
             for it in values.iter().filter(|it| amount_in(it) > Some(Values::Named)) {
-                self.compared(it[0].place(), true, Verdict::Doubtful);
+                self.compared(it[0].place(), true, Exactness::Doubtful);
             }
         }
         piece
@@ -244,18 +244,18 @@ impl Reader<'_> {
     fn compare_all(&mut self, values: &[&[Piece<'_>]]) {
         for value in values {
             let (Some(first), Some(place)) = (value.first(), place_of(value)) else { continue };
-            let verdict = match first.amount {
+            let exactness = match first.amount {
                 _ if first.is_cast => continue,
                 Some(Values::Named) if value.len() == 1 => continue,
-                Some(_) if !first.has_collation => Verdict::Wrong,
-                _ if is_number(value) => Verdict::Wrong,
-                Some(_) | None => Verdict::Right,
+                Some(_) if !first.has_collation => Exactness::Wrong,
+                _ if is_number(value) => Exactness::Wrong,
+                Some(_) | None => Exactness::Right,
             };
-            self.compared(place, true, verdict);
+            self.compared(place, true, exactness);
         }
     }
 
-    fn compared(&mut self, place: Range<usize>, meets_words: bool, unchanged: Verdict) {
+    fn compared(&mut self, place: Range<usize>, meets_words: bool, unchanged: Exactness) {
         self.uses.push(Use::Compared { place, meets_words, unchanged });
     }
 
@@ -295,12 +295,12 @@ impl Reader<'_> {
             } else if is_sorted || before("DISTINCT") && piece.clause != Clause::Columns {
                 // The term of a compound has to be equal to one of its columns.
                 if !piece.has_collation || values > Values::Texts || is_compound {
-                    let verdict = if is_sorted && !piece.has_collation {
-                        Verdict::Wrong
+                    let exactness = if is_sorted && !piece.has_collation {
+                        Exactness::Wrong
                     } else {
-                        Verdict::Right
+                        Exactness::Right
                     };
-                    self.compared(piece.place(), meets_words || is_compound, verdict);
+                    self.compared(piece.place(), meets_words || is_compound, exactness);
                 }
             } else if piece.clause == Clause::Columns && before("SELECT DISTINCT ALL RETURNING ,") {
                 let alias = pieces[at + 1..].iter().find(|it| !it.is("AS"));
@@ -310,8 +310,8 @@ impl Reader<'_> {
                 let is_used = alias.is_some_and(|it| self.words.get(&word_of(it)) > Some(&it.at));
                 let is_of_view = self.is_view && (group.head.is_none() || group.is_table);
                 if compares_rows || is_used || is_of_view {
-                    let verdict = if is_of_view { Verdict::Doubtful } else { Verdict::Right };
-                    self.compared(piece.place(), meets_words || is_compound, verdict);
+                    let exactness = if is_of_view { Exactness::Doubtful } else { Exactness::Right };
+                    self.compared(piece.place(), meets_words || is_compound, exactness);
                 }
             }
         }
@@ -332,7 +332,7 @@ impl Reader<'_> {
             _ => member.iter().any(|it| it.amount.is_some() || it.is_cast || it.is("COLLATE")),
         };
         if let Some(place) = place_of(member).filter(|_| !is_right) {
-            self.compared(place, true, Verdict::Wrong);
+            self.compared(place, true, Exactness::Wrong);
         }
     }
 
@@ -363,9 +363,9 @@ impl Reader<'_> {
                         self.uses.push(Use::Part { name: it.last.at..place.end, place });
                     }
                     (Some(place), [it]) if it.is_quoted() => {
-                        self.compared(place, true, Verdict::Right);
+                        self.compared(place, true, Exactness::Right);
                     }
-                    (Some(place), _) => self.compared(place, true, Verdict::Doubtful),
+                    (Some(place), _) => self.compared(place, true, Exactness::Doubtful),
                     (None, _) => {}
                 }
             }
@@ -397,7 +397,7 @@ impl Reader<'_> {
             return false;
         };
         if let [Piece { loose: Some((start, end)), .. }] = other {
-            self.compared(*start..*end, meets_words, Verdict::Doubtful);
+            self.compared(*start..*end, meets_words, Exactness::Doubtful);
         }
         let is_ordered = is_range
             || between.is_some()

@@ -66,7 +66,7 @@ const MODULE: &str = "of the virtual tables, only fts5 and fts5vocab are allowed
                       and an index on the coordinates for an R-tree";
 
 #[derive(Clone, Copy)]
-pub(super) enum Verdict {
+pub(super) enum Permission {
     Allowed,
     OnlyInReads(&'static str),
     Refused(&'static str),
@@ -86,20 +86,20 @@ impl Guard {
 
     /// `None`: the rules of all levels decide.
     #[allow(clippy::wildcard_enum_match_arm, reason = "the other rules refuse what is not known")]
-    pub(super) fn verdict(&mut self, action: &AuthAction<'_>) -> Option<Verdict> {
+    pub(super) fn permission(&mut self, action: &AuthAction<'_>) -> Option<Permission> {
         let is_migration = self.mode == Mode::Migration;
         Some(match *action {
             AuthAction::Function { function_name: name } if is_among(name, &OF_BUILD) => {
-                Verdict::OnlyInReads(VARIES)
+                Permission::OnlyInReads(VARIES)
             }
-            AuthAction::Function { function_name: name } => {
-                (is_among(name, &COUNTERS) || begins(name, "fts5_")).then_some(Verdict::Allowed)?
-            }
+            AuthAction::Function { function_name: name } => (is_among(name, &COUNTERS)
+                || begins(name, "fts5_"))
+            .then_some(Permission::Allowed)?,
             AuthAction::Read { table_name, column_name } => {
                 self.of_read(table_name, column_name)?
             }
             AuthAction::Insert { table_name: "sqlite_temp_master" } if !is_migration => {
-                Verdict::Refused(TEMPORARY)
+                Permission::Refused(TEMPORARY)
             }
             // FTS5 writes what it has gathered during any later statement. SQLite refuses such a write of the program.
             AuthAction::Insert { table_name: name }
@@ -111,33 +111,33 @@ impl Guard {
                     && matches!(self.phase, Phase::Preparing(_));
                 let is_of_search = !is_of_reader && self.part_of_search(name).is_some();
                 (resets || name == "sqlite_temp_master" || is_of_search)
-                    .then_some(Verdict::Allowed)?
+                    .then_some(Permission::Allowed)?
             }
             AuthAction::Pragma { pragma_name, pragma_value } => {
                 self.of_pragma(pragma_name, pragma_value)?
             }
-            AuthAction::Transaction { .. } => Verdict::Refused(TRANSACTION),
+            AuthAction::Transaction { .. } => Permission::Refused(TRANSACTION),
             // `savepoints` has run each one that it could read.
-            AuthAction::Savepoint { .. } if self.is_ordinary() => Verdict::Refused(
+            AuthAction::Savepoint { .. } if self.is_ordinary() => Permission::Refused(
                 "a savepoint needs a plain name, and a command, a query or a migration around it",
             ),
-            AuthAction::Savepoint { .. } => Verdict::Allowed,
-            AuthAction::Attach { .. } | AuthAction::Detach { .. } => Verdict::Refused(ATTACH),
-            AuthAction::Analyze { .. } => Verdict::Refused(ANALYZE),
+            AuthAction::Savepoint { .. } => Permission::Allowed,
+            AuthAction::Attach { .. } | AuthAction::Detach { .. } => Permission::Refused(ATTACH),
+            AuthAction::Analyze { .. } => Permission::Refused(ANALYZE),
             AuthAction::CreateTable { table_name: "sqlite_stat1" } if !is_migration => {
-                Verdict::Refused(ANALYZE)
+                Permission::Refused(ANALYZE)
             }
             AuthAction::CreateVtable { .. } | AuthAction::DropVtable { .. } if !is_migration => {
-                Verdict::Refused(super::SCHEMA)
+                Permission::Refused(super::SCHEMA)
             }
             AuthAction::CreateVtable { module_name, .. }
                 if !is_among(module_name, &["fts5", "fts5vocab"]) =>
             {
-                Verdict::Refused(MODULE)
+                Permission::Refused(MODULE)
             }
             AuthAction::CreateVtable { table_name: name, .. } if !is_reserved(name) => {
                 self.searches.insert(name.to_ascii_lowercase());
-                Verdict::Allowed
+                Permission::Allowed
             }
             AuthAction::CreateVtable { table_name: name, .. }
             | AuthAction::DropVtable { table_name: name, .. }
@@ -150,38 +150,42 @@ impl Guard {
             | AuthAction::DropTempTrigger { table_name: name, .. }
             | AuthAction::DropTempView { view_name: name } => {
                 match (is_migration, is_reserved(name)) {
-                    (false, _) => Verdict::Refused(TEMPORARY),
-                    (true, true) => Verdict::Refused(OWN),
-                    (true, false) => Verdict::Allowed,
+                    (false, _) => Permission::Refused(TEMPORARY),
+                    (true, true) => Permission::Refused(OWN),
+                    (true, false) => Permission::Allowed,
                 }
             }
             _ => return None,
         })
     }
 
-    fn of_read(&self, table: &str, column: &str) -> Option<Verdict> {
+    fn of_read(&self, table: &str, column: &str) -> Option<Permission> {
         if let Some(part) = self.part_of_search(table) {
             // Its segments depend on where transactions have ended. FTS5 itself reads them only while a statement runs.
             let varies = (is_among(part, &["data", "idx"])
                 || column == "origin" && is_among(part, &["docsize"]))
                 && matches!(self.phase, Phase::Preparing(_));
-            return Some(if varies { Verdict::OnlyInReads(VARIES) } else { Verdict::Allowed });
+            return Some(if varies {
+                Permission::OnlyInReads(VARIES)
+            } else {
+                Permission::Allowed
+            });
         }
         let is_temporary = begins(table, "sqlite_temp_");
         if self.mode == Mode::Migration
             && (column == "ROWID" && is_temporary || !self.is_checked && !begins(table, "pragma_"))
         {
             // SQLite reads it to create a temporary table. The checks of a migration are elsewhere.
-            return is_temporary.then_some(Verdict::Allowed);
+            return is_temporary.then_some(Permission::Allowed);
         }
         let is_page = begins(table, "sqlite_") && column == "rootpage";
         let is_of_copy = is_among(table, &["dbstat", "pragma_data_version"]);
         (is_of_copy
             || self.mode != Mode::Migration && (is_page || is_temporary && column != "ROWID"))
-            .then_some(Verdict::OnlyInReads(VARIES))
+            .then_some(Permission::OnlyInReads(VARIES))
     }
 
-    fn of_pragma(&self, name: &str, value: Option<&str>) -> Option<Verdict> {
+    fn of_pragma(&self, name: &str, value: Option<&str>) -> Option<Permission> {
         Some(if self.mode == Mode::Migration && name == "quick_check" {
             return None;
         } else if is_among(name, &OF_SCHEMA)
@@ -189,13 +193,13 @@ impl Guard {
             || is_among(name, &["data_version"])
             || self.mode == Mode::Migration && is_among(name, &["legacy_alter_table"])
         {
-            Verdict::Allowed
+            Permission::Allowed
         } else if is_among(name, &OF_FILE) || is_among(name, &SETTINGS) && value.is_none() {
-            Verdict::OnlyInReads(VARIES)
+            Permission::OnlyInReads(VARIES)
         } else if is_among(name, &["writable_schema"]) {
-            Verdict::Refused(WRITABLE_SCHEMA)
+            Permission::Refused(WRITABLE_SCHEMA)
         } else {
-            Verdict::Refused(SETTING)
+            Permission::Refused(SETTING)
         })
     }
 }

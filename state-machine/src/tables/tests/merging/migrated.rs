@@ -23,14 +23,14 @@ fn after(migration: &str) -> (Pair, PathBuf) {
 }
 
 /// Returns the notes.
-fn bring(pair: &mut Pair, past: &Path, wish: &Wish<'_>) -> String {
-    let comeback = try_wish(pair, past, wish).unwrap();
-    send(pair, &comeback);
-    comeback.notes.join("\n")
+fn bring(pair: &mut Pair, past: &Path, request: &RowRequest<'_>) -> String {
+    let returning = try_request(pair, past, request).unwrap();
+    send(pair, &returning);
+    returning.notes.join("\n")
 }
 
-fn refusal(pair: &Pair, past: &Path, wish: &Wish<'_>) -> String {
-    try_wish(pair, past, wish).err().unwrap().into()
+fn refusal(pair: &Pair, past: &Path, request: &RowRequest<'_>) -> String {
+    try_request(pair, past, request).err().unwrap().into()
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn rows_come_back_as_the_migration_leaves_them_under_old_and_new_names() {
         [("people", None), ("users", Some("name = 'ann'")), ("people", Some("is_blocked"))]
     {
         let (mut pair, past) = after(&migration);
-        bring(&mut pair, &past, &Wish { condition, ..wish(table, CAREFUL) });
+        bring(&mut pair, &past, &RowRequest { condition, ..request(table, CAREFUL) });
         assert_eq!(
             pair.rows(
                 "SELECT name, is_blocked, body FROM people JOIN memos ON user = number ORDER BY 1"
@@ -60,7 +60,7 @@ fn children_come_back_by_a_cascade_that_is_gone_and_from_a_new_table() {
          DROP TABLE notes; ALTER TABLE new RENAME TO notes;
          CREATE TABLE states (user PRIMARY KEY REFERENCES users, state); INSERT INTO states SELECT id, state FROM users",
     );
-    bring(&mut pair, &past, &wish("users", CAREFUL));
+    bring(&mut pair, &past, &request("users", CAREFUL));
     let all = "SELECT body, state FROM notes JOIN states USING (user) WHERE user = 1";
     assert_eq!(pair.rows(all), r#"[["a","blocked"]]"#);
 }
@@ -73,7 +73,7 @@ fn migration_has_its_own_time_and_a_row_keeps_its_random_values() {
     let of_bob = "SELECT token FROM users WHERE name = 'bob'";
     let token = pair.rows(of_bob);
     let notes =
-        bring(&mut pair, &past, &wish("users", Merge { taken: Taken::Overwrite, ..CAREFUL }));
+        bring(&mut pair, &past, &request("users", Merge { taken: Taken::Overwrite, ..CAREFUL }));
     assert!(notes.contains("the values of token in users"), "{notes}");
     assert_eq!(pair.rows(of_bob), token);
     assert_eq!(pair.rows("SELECT count(DISTINCT token), count(DISTINCT at) FROM users"), "[[2,1]]");
@@ -90,7 +90,7 @@ fn keys_that_a_migration_makes_up_are_refused() {
         ),
     ] {
         let (pair, past) = after(migration);
-        let refusal = refusal(&pair, &past, &wish("users", CAREFUL));
+        let refusal = refusal(&pair, &past, &request("users", CAREFUL));
         assert!(refusal.contains(reason), "{refusal}");
     }
 }
@@ -99,9 +99,9 @@ fn keys_that_a_migration_makes_up_are_refused() {
 fn text_that_a_purge_has_removed_comes_from_the_files_of_the_program() {
     let (mut pair, past) = after(BLOCKING);
     pair.edit(&Edit::Purge { rest: None }).unwrap();
-    assert!(refusal(&pair, &past, &wish("users", CAREFUL)).contains("--migrations DIR"));
+    assert!(refusal(&pair, &past, &request("users", CAREFUL)).contains("--migrations DIR"));
     let directory = tempfile::tempdir().unwrap();
-    let with_files = Wish { migrations: Some(directory.path()), ..wish("users", CAREFUL) };
+    let with_files = RowRequest { migrations: Some(directory.path()), ..request("users", CAREFUL) };
     fs::write(directory.path().join("1_users.sql"), USERS).unwrap();
     assert!(refusal(&pair, &past, &with_files).contains("lacks the migration m2"));
     fs::write(directory.path().join("2_blocking.sql"), BLOCKING).unwrap();
@@ -112,11 +112,11 @@ fn text_that_a_purge_has_removed_comes_from_the_files_of_the_program() {
 #[test]
 fn rows_that_a_migration_refuses_or_that_are_ahead_come_back_only_on_request() {
     let (mut pair, past) = after("CREATE UNIQUE INDEX one ON notes (length(body)); DROP INDEX one");
-    let why = refusal(&pair, &past, &wish("users", CAREFUL));
+    let why = refusal(&pair, &past, &request("users", CAREFUL));
     assert!(why.contains("m2 fails: UNIQUE") && why.contains("--no-migrations"), "{why}");
-    bring(&mut pair, &past, &Wish { migrates: false, ..wish("users", CAREFUL) });
+    bring(&mut pair, &past, &RowRequest { migrates: false, ..request("users", CAREFUL) });
     assert_eq!(pair.rows("SELECT count(*) FROM notes"), "[[2]]");
-    let why = refusal(&Pair::with(USERS), &pair.save("ahead"), &wish("users", CAREFUL));
+    let why = refusal(&Pair::with(USERS), &pair.save("ahead"), &request("users", CAREFUL));
     assert!(why.contains("the migration m2, but the cluster has not run"), "{why}");
 }
 
@@ -128,7 +128,7 @@ fn overwrite_keeps_a_newer_column_and_restores_an_old_value_beside_random_ones()
         "ALTER TABLE users ADD paid DEFAULT 0; UPDATE users SET name = hex(randomblob(8)) WHERE id = 1",
     );
     pair.write("UPDATE users SET paid = 1, name = 'wrong'");
-    let notes = bring(&mut pair, &past, &wish("users", OVERWRITING));
+    let notes = bring(&mut pair, &past, &request("users", OVERWRITING));
     assert!(
         notes.contains("present values: users.paid") && notes.contains("--no-migrations"),
         "{notes}"
@@ -145,9 +145,9 @@ fn rebuilt_table_is_refused_only_if_it_has_numbered_its_rows_anew() {
         ))
     };
     let (pair, past) = rebuild("user, body");
-    assert!(refusal(&pair, &past, &wish("notes", CAREFUL)).contains("under another id"));
+    assert!(refusal(&pair, &past, &request("notes", CAREFUL)).contains("under another id"));
     let (mut pair, past) = rebuild("id, user, body");
-    bring(&mut pair, &past, &wish("notes", CAREFUL));
+    bring(&mut pair, &past, &request("notes", CAREFUL));
     assert_eq!(pair.rows("SELECT body FROM notes"), r#"[["a"],["b"]]"#);
 }
 
@@ -155,6 +155,10 @@ fn rebuilt_table_is_refused_only_if_it_has_numbered_its_rows_anew() {
 fn condition_finds_its_row_after_a_migration_has_moved_the_keys() {
     let (mut pair, past) = after("UPDATE notes SET id = id - 1");
     pair.write("INSERT INTO users VALUES (1, 'ann', 'fine'); UPDATE notes SET body = 'later'");
-    bring(&mut pair, &past, &Wish { condition: Some("body = 'a'"), ..wish("notes", OVERWRITING) });
+    bring(
+        &mut pair,
+        &past,
+        &RowRequest { condition: Some("body = 'a'"), ..request("notes", OVERWRITING) },
+    );
     assert_eq!(pair.rows("SELECT body FROM notes"), r#"[["a"],["later"]]"#);
 }

@@ -1,5 +1,5 @@
 //! A row that `bring-back` does not write can have been deleted, too, and a new row can have its id. The old rows must not be
-//! joined to such a stranger.
+//! joined to that new row.
 //!
 //! SQLite gives out only ids above the highest one. So each row is in doubt that has changed, down to the first that is as it was.
 
