@@ -8,7 +8,8 @@ use protocol::client::archive::Point;
 
 use super::hosts::{Host, each};
 use super::messages::Request;
-use super::{Deployment, say, setup};
+use super::setup::{self, Founding};
+use super::{Deployment, say};
 use crate::base::waiting::pause;
 
 /// An archive that has ended so recently may be that of a cluster that still runs.
@@ -19,88 +20,150 @@ const GROWTH_TIME: Duration = Duration::from_secs(5);
 /// The end of each archive, by the id of its cluster.
 type Archives = BTreeMap<String, Option<Point>>;
 
+/// The bucket that the project names.
+struct Bucket {
+    /// Such as `s3://bucket/prefix`.
+    address: String,
+    credentials: String,
+    /// The name of the project's file of settings, for advice.
+    settings_file: String,
+}
+
 impl Deployment<'_> {
-    /// Asks each host for which the bucket or its credentials are new.
+    /// Refuses a deployment that would end an archive by mistake, mix two archives, or restore the wrong one.
     pub(super) fn check_bucket(&mut self) -> Result<()> {
-        let Some(archive) = self.project.settings.archive() else {
-            let keeps = self.hosts.iter().find(|it| it.facts.setting("archive").is_some());
-            ensure!(
-                keeps.is_none() || self.project.settings.ends_archive(),
-                "the cluster keeps an archive, but {} names none. If that file is outdated, pull it. To end the archive, write archive = \"\"",
-                self.project.settings.file_name()
-            );
-            return Ok(());
+        let Some(address) = self.project.settings.archive() else {
+            return self.check_end_of_archive();
         };
-        let credentials = self.project.secrets.credentials()?;
-        let is_new = |it: &&mut Host| {
-            let is_known = it.facts.file(setup::CREDENTIALS) == credentials
-                && it.facts.setting("archive").as_deref() == Some(archive);
-            !it.leaves && (!it.has_cluster() || !is_known)
+        let bucket = Bucket {
+            address: address.to_owned(),
+            credentials: self.project.secrets.credentials()?,
+            settings_file: self.project.settings.file_name(),
         };
-        let founding = self.founding.clone().filter(|(at, _)| !self.hosts[*at].has_cluster());
-        let list = |ends| Request::ListBucket {
-            archive: archive.to_owned(),
-            credentials: credentials.clone(),
-            ends,
-        };
-        let lists: Vec<Archives> =
-            each(self.hosts.iter_mut().filter(is_new), |it| it.ask(&list(false)))?;
-        let file = self.project.settings.file_name();
-        let ids: Vec<_> =
-            lists.first().into_iter().flat_map(Archives::keys).map(String::as_str).collect();
-        let Some((at, founding)) = founding else {
-            let own =
-                self.hosts.iter().find_map(|it| it.facts.cluster.as_deref()).unwrap_or_default();
-            let is_known =
-                self.hosts.iter().any(|it| it.facts.setting("archive").as_deref() == Some(archive));
-            ensure!(
-                is_known || ids.is_empty() || ids.contains(&own),
-                "{archive} has the archive of another cluster. Name another prefix in {file}"
-            );
-            return Ok(());
-        };
-        let Some(id) = &founding.restores else {
-            ensure!(
-                ids.is_empty(),
-                "{archive} has an archive already, so no new cluster begins there. Name another prefix. Or, to restore it, \
-                 write cluster = \"{}\" into {file}, use its file of secrets, and add --restore",
-                ids.join("\" or \"")
-            );
-            return Ok(());
-        };
-        let host: &mut Host = &mut self.hosts[at];
-        let all: Archives = host.ask(&list(true))?;
-        let missing = || {
-            format!("{archive} has no archive of the cluster {id}. It has: [{}]", ids.join(", "))
-        };
-        let end = all.get(id).copied().flatten().with_context(missing)?;
-        let ends = all.iter().filter_map(|(id, end)| Some((id, (*end)?)));
-        if let Some((later, its_end)) = ends
-            .max_by_key(|(_, end)| end.time_ms)
-            .filter(|it| it.1.time_ms > end.time_ms && founding.until.is_none())
-        {
-            bail!(
-                "the archive of the cluster {id} ends at about {end}, but that of {later} goes on to {its_end}. So {file} is probably from \
-                 before a restore: write cluster = \"{later}\" there. If you mean the older archive, name its moment with --until"
-            );
-        }
-        say(&format!("The archive ends at about {end}"));
-        // Also the archive of a cluster that was restored from this one.
-        if all
-            .values()
-            .flatten()
-            .any(|it| protocol::wall_clock_ms().abs_diff(it.time_ms) < RECENT_MS)
-        {
-            pause(GROWTH_TIME);
-            let last =
-                |all: &Archives, id: &String| all.get(id).copied().flatten().map(|it| it.index);
-            let now: Archives = host.ask(&list(true))?;
-            if let Some(id) = now.keys().find(|id| last(&now, id) > last(&all, id)) {
-                bail!(
-                    "the archive of the cluster {id} still grows, so that cluster runs. Two clusters would both take writes and run effects. Stop its hosts first"
-                );
+
+        // Each host for which the bucket or its credentials are new must be able to list it.
+        let new_hosts = self.hosts.iter_mut().filter(|host| bucket.is_new_to(host));
+        let listings: Vec<Archives> = each(new_hosts, |host| host.ask(&bucket.listing(false)))?;
+        let clusters: Vec<_> =
+            listings.first().into_iter().flat_map(Archives::keys).map(String::as_str).collect();
+
+        let founding = self.founding.as_ref().filter(|(at, _)| !self.hosts[*at].has_cluster());
+        match founding {
+            None => bucket.check_for_running_cluster(&self.hosts, &clusters),
+            Some((_, Founding { restores: None, .. })) => bucket.check_for_new_cluster(&clusters),
+            Some((at, Founding { restores: Some(cluster), until })) => {
+                let host = &mut self.hosts[*at];
+                let archives: Archives = host.ask(&bucket.listing(true))?;
+                let end = bucket.end_of(cluster, &archives, &clusters)?;
+                if until.is_none() {
+                    bucket.check_is_newest(cluster, end, &archives)?;
+                }
+                say(&format!("The archive ends at about {end}"));
+                bucket.check_none_grows(host, &archives)
             }
+        }
+    }
+
+    /// Settings without an archive may only be outdated, so they must say that the archive shall end.
+    fn check_end_of_archive(&self) -> Result<()> {
+        let keeps_archive = self.hosts.iter().any(|host| host.facts.setting("archive").is_some());
+        ensure!(
+            !keeps_archive || self.project.settings.ends_archive(),
+            "the cluster keeps an archive, but {} names none. If that file is outdated, pull it. To end the archive, write archive = \"\"",
+            self.project.settings.file_name()
+        );
+        Ok(())
+    }
+}
+
+impl Bucket {
+    /// With `ends`, the host also finds the end of each archive, which costs further requests.
+    fn listing(&self, ends: bool) -> Request {
+        Request::ListBucket {
+            archive: self.address.clone(),
+            credentials: self.credentials.clone(),
+            ends,
+        }
+    }
+
+    fn is_used_by(&self, host: &Host) -> bool {
+        host.facts.setting("archive").as_deref() == Some(&self.address)
+    }
+
+    fn is_new_to(&self, host: &Host) -> bool {
+        let has_credentials = host.facts.file(setup::CREDENTIALS) == self.credentials;
+        let is_known = host.has_cluster() && has_credentials && self.is_used_by(host);
+        !host.leaves && !is_known
+    }
+
+    /// A running cluster may move to an empty prefix, or to one that has its own archive.
+    fn check_for_running_cluster(&self, hosts: &[Host], clusters: &[&str]) -> Result<()> {
+        let Self { address, settings_file, .. } = self;
+        let own = hosts.iter().find_map(|host| host.facts.cluster.as_deref()).unwrap_or_default();
+        let is_used = hosts.iter().any(|host| self.is_used_by(host));
+        ensure!(
+            is_used || clusters.is_empty() || clusters.contains(&own),
+            "{address} has the archive of another cluster. Name another prefix in {settings_file}"
+        );
+        Ok(())
+    }
+
+    /// An empty cluster beside an archive would serve a user who has only forgotten `--restore`.
+    fn check_for_new_cluster(&self, clusters: &[&str]) -> Result<()> {
+        let Self { address, settings_file, .. } = self;
+        ensure!(
+            clusters.is_empty(),
+            "{address} has an archive already, so no new cluster begins there. Name another prefix. Or, to restore it, \
+             write cluster = \"{}\" into {settings_file}, use its file of secrets, and add --restore",
+            clusters.join("\" or \"")
+        );
+        Ok(())
+    }
+
+    fn end_of(&self, cluster: &str, archives: &Archives, clusters: &[&str]) -> Result<Point> {
+        archives.get(cluster).copied().flatten().with_context(|| {
+            let address = &self.address;
+            format!(
+                "{address} has no archive of the cluster {cluster}. It has: [{}]",
+                clusters.join(", ")
+            )
+        })
+    }
+
+    /// Each restore begins a new archive. To restore an older one would lose all writes since that restore.
+    fn check_is_newest(&self, cluster: &str, end: Point, archives: &Archives) -> Result<()> {
+        let ends = archives.iter().filter_map(|(other, other_end)| Some((other, (*other_end)?)));
+        if let Some((newest, newest_end)) = ends.max_by_key(|(_, other_end)| other_end.time_ms)
+            && newest_end.time_ms > end.time_ms
+        {
+            let settings_file = &self.settings_file;
+            bail!(
+                "the archive of the cluster {cluster} ends at about {end}, but that of {newest} goes on to {newest_end}. So {settings_file} is probably from \
+                 before a restore: write cluster = \"{newest}\" there. If you mean the older archive, name its moment with --until"
+            );
         }
         Ok(())
     }
+
+    /// It looks at all archives, because a cluster that was restored from the chosen one may run, too.
+    fn check_none_grows(&self, host: &mut Host, before: &Archives) -> Result<()> {
+        let is_recent = |end: &Point| protocol::wall_clock_ms().abs_diff(end.time_ms) < RECENT_MS;
+        if !before.values().flatten().any(is_recent) {
+            return Ok(());
+        }
+
+        pause(GROWTH_TIME);
+        let now: Archives = host.ask(&self.listing(true))?;
+        let has_grown = |cluster: &&String| last_index(&now, cluster) > last_index(before, cluster);
+        if let Some(cluster) = now.keys().find(has_grown) {
+            bail!(
+                "the archive of the cluster {cluster} still grows, so that cluster runs. Two clusters would both take writes and run effects. Stop its hosts first"
+            );
+        }
+        Ok(())
+    }
+}
+
+fn last_index(archives: &Archives, cluster: &str) -> Option<u64> {
+    archives.get(cluster).copied().flatten().map(|end| end.index)
 }

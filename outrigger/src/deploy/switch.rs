@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::hosts::{self, Host, each};
 use super::messages::Request;
 use super::setup::UNWATCHED;
-use super::verdict::Verdict;
+use super::verdict::{Moments, Verdict};
 use super::{Deployment, say};
 use crate::base::waiting::pause;
 
@@ -41,6 +41,10 @@ fn sum(numbers: &Numbers) -> Functions {
     let mut sum = all.next().unwrap_or_default();
     all.for_each(|it| sum.merge(it));
     sum
+}
+
+fn all_calls(numbers: &Functions) -> u64 {
+    numbers.functions.iter().map(|function| function.counts.calls).sum()
 }
 
 impl Deployment<'_> {
@@ -169,63 +173,83 @@ impl Deployment<'_> {
             return Ok(());
         }
         each(self.running(), |it| it.tell(&Request::Await))?;
-        let mut start = self.numbers()?;
+        let start = self.numbers()?;
         if start.is_empty() {
             say("No function is watched, because the program has no tables");
             return Ok(());
         }
+
         say(&format!("Watching the functions for {}", humantime::format_duration(limit)));
-        let (since, mut now) = (Instant::now(), start.clone());
-        let verdict = loop {
+        let verdict = self.wait_for_verdict(before, start, limit, old.is_some())?;
+        verdict.notes.iter().for_each(|note| say(note));
+        self.carry_out(&verdict, old)
+    }
+
+    /// Ends before the `limit` only to go back.
+    fn wait_for_verdict(
+        &mut self,
+        before: &Functions,
+        mut start: Numbers,
+        limit: Duration,
+        can_go_back: bool,
+    ) -> Result<Verdict> {
+        let since = Instant::now();
+        let mut now = start.clone();
+        loop {
             pause(INTERVAL);
-            let (told, calls) = (self.numbers()?, |it: &Functions| {
-                it.functions.iter().map(|it| it.counts.calls).sum::<u64>()
-            });
+            let told = self.numbers()?;
             let is_over = since.elapsed() >= limit;
+
             // A host that is silent keeps its numbers, and one that has restarted counts from zero.
             for (host, numbers) in told {
                 let first = start.entry(host.clone()).or_insert_with(|| numbers.clone());
-                if calls(&numbers) < calls(first) {
+                if all_calls(&numbers) < all_calls(first) {
                     *first = Functions::default();
                 }
                 now.insert(host, numbers);
             }
-            let verdict = Verdict::of(before, &sum(&start), &sum(&now));
-            if is_over || old.is_some() && verdict.must_go_back {
-                break verdict;
+
+            let verdict = Verdict::of(Moments { before, start: &sum(&start), now: &sum(&now) });
+            if is_over || can_go_back && verdict.must_go_back {
+                return Ok(verdict);
             }
-        };
-        verdict.notes.iter().for_each(|it| say(it));
-        let Some((first, _)) = verdict.failing.first() else { return Ok(()) };
-        let lines: Vec<_> = verdict.failing.iter().map(|(_, line)| line.as_str()).collect();
-        let (lines, remote) = (lines.join("\n"), self.given.remote_flag());
-        let pause = first
-            .as_ref()
-            .map(|it| format!("\n  outrigger pause {it} {remote}"))
-            .unwrap_or_default();
+        }
+    }
+
+    /// Fails if a function has begun to fail. The error says which version runs, and what the user can do.
+    fn carry_out(&mut self, verdict: &Verdict, old: Option<Deployed>) -> Result<()> {
+        let Some(first) = verdict.failing.first() else { return Ok(()) };
+        let lines: Vec<_> = verdict.failing.iter().map(|failing| &*failing.sentence).collect();
+        let lines = lines.join("\n");
+        let remote = self.given.remote_flag();
+        let pause =
+            first.pausable.as_ref().map(|name| format!("\n  outrigger pause {name} {remote}"));
+        let pause = pause.unwrap_or_default();
+
         let Some(old) = old else {
             bail!(
                 "{lines}\nThe code is the same as before, so look at the secrets and the settings, and deploy again. {ACCEPT}{pause}"
             );
         };
+
         let mut refusal = String::new();
         if verdict.must_go_back {
-            // It refuses if a migration has run.
-            let back =
-                Request::Run(["rollback", "--to", &old.0.to_string()].map(str::to_owned).into());
+            // The cluster refuses if a migration has run.
+            let (version, _release) = &old;
+            let back = ["rollback", "--to", &version.to_string()].map(str::to_owned);
             let host = self.running().next().context("no node answers")?;
-            match host.ask::<String>(&back) {
+            match host.ask::<String>(&Request::Run(back.into())) {
                 Ok(_) => {
                     self.withdraw(Some(&old));
                     drop(self.note(None));
                     bail!(
-                        "{lines}\nThe cluster has gone back to version {}, with its libraries. What the new version has written stays.",
-                        old.0
+                        "{lines}\nThe cluster has gone back to version {version}, with its libraries. What the new version has written stays."
                     );
                 }
                 Err(error) => refusal = format!("\nIt has not gone back by itself. {error}"),
             }
         }
+
         Err(anyhow!(
             "{lines}{refusal}\nThe cluster runs the new version. {ACCEPT} If it does harm:{pause}\n  outrigger rollback {remote}"
         ))

@@ -1,89 +1,236 @@
-//! What the numbers of the functions say about a deployment. No I/O.
+//! Decides from the numbers of the functions whether a deployment has gone well. No I/O.
+//!
+//! The nodes count the calls of each function, and a deployment reads these numbers at three moments:
+//!
+//! ```text
+//!  before ── the switch ── start ── the watch ── now
+//! ```
+//!
+//! If a deployment was interrupted, the next run watches again with the same `before`. Then much can lie
+//! between the switch and `start`.
+//!
+//! Each function gets [one finding](Conduct::finding), and the deployment fails if a function has begun to fail.
+//! The cluster [goes back](Conduct::must_go_back) by itself only in the plainest case, because a rollback
+//! cannot undo what the new version has written.
 
 use protocol::internal::functions::{Function, Functions, Kind};
 
-/// So many crashes without a success take a version back.
-const CRASHES: u64 = 5;
+/// So many failures without a success take a version back. Fewer can be those of one bad request.
+const FAILURES_FOR_ROLLBACK: u64 = 5;
+
+/// The numbers of all functions, at the three moments.
+#[derive(Clone, Copy)]
+pub(super) struct Moments<'a> {
+    pub(super) before: &'a Functions,
+    pub(super) start: &'a Functions,
+    pub(super) now: &'a Functions,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
-    /// A sentence for each function that has begun to fail, with its name if it can be paused.
-    pub(super) failing: Vec<(Option<String>, String)>,
-    /// A command or a query that has worked before only crashes.
+    /// The functions that have begun to fail. With any of them, the deployment fails.
+    pub(super) failing: Vec<Failing>,
+    /// Whether the cluster goes back to the previous version by itself.
     pub(super) must_go_back: bool,
+    /// Lines for the user, which decide nothing.
     pub(super) notes: Vec<String>,
 }
 
+#[derive(Debug)]
+pub(super) struct Failing {
+    pub(super) sentence: String,
+    /// The name for `outrigger pause`. A query cannot be paused.
+    pub(super) pausable: Option<String>,
+}
+
 impl Verdict {
-    /// The numbers are from `before` the deployment, from the `start` of the watch, and from `now`.
-    pub(super) fn of(before: &Functions, start: &Functions, now: &Functions) -> Self {
-        let (mut verdict, mut uncalled, mut called) = (Self::default(), Vec::new(), Vec::new());
-        for function in &now.functions {
-            let Function { kind, name, counts, .. } = function;
-            let (earlier, first) = (same(before, function), same(start, function));
-            let failures = counts.failures.saturating_sub(first.counts.failures);
-            let calls = counts.calls.saturating_sub(first.counts.calls);
-            let successes = successes_of(function).saturating_sub(successes_of(&first));
-            // The node counts those from the switch on, which is before the watch.
-            let given_up = function.given_up.saturating_sub(earlier.given_up);
-            let in_row = function.failures_in_row.max(given_up);
-            let in_row = if first.troubled_ms > earlier.troubled_ms { in_row } else { 0 };
-            // Those from before a second watch can have followed many successes.
-            let crashes = if successes_of(function) > successes_of(&earlier) {
-                failures
-            } else {
-                failures.max(in_row)
-            };
-            let failures = failures.max(in_row);
-            let stopped = |it: &Function| it.queue.map_or(0, |it| it.failed);
-            let stopped = stopped(function).saturating_sub(stopped(&earlier));
-            let has_worked = successes_of(&earlier) > 0 && earlier.failures_in_row < CRASHES;
-            let has_failed = earlier.counts.failures > 0 && !has_worked;
-            let newest = now.failures.iter().find(|it| (it.kind, &it.name) == (*kind, name));
-            let error = newest.map(|it| format!(": {}", it.error)).unwrap_or_default();
+    pub(super) fn of(moments: Moments<'_>) -> Self {
+        let mut verdict = Self::default();
+        let mut working = Vec::new();
+        let mut uncalled = Vec::new();
+
+        for function in &moments.now.functions {
+            let Function { kind, name, .. } = function;
             let subject = format!("the {} {name}", kind.word());
-            if has_failed && failures > 0 {
-                verdict
+            let error = newest_error(moments.now, function);
+
+            let conduct = Conduct::of(function, moments);
+            match conduct.finding() {
+                Finding::BeginsToFail { times } => {
+                    verdict.must_go_back |= conduct.must_go_back();
+                    verdict.failing.push(Failing {
+                        sentence: format!(
+                            "{subject} has begun to fail, {times} times so far{error}"
+                        ),
+                        pausable: (*kind != Kind::Query).then(|| name.clone()),
+                    });
+                }
+                Finding::FailsAsBefore => verdict
                     .notes
-                    .push(format!("warning: {subject} fails, as before this deployment{error}"));
-            } else if stopped > 0 || failures > 0 && successes == 0 {
-                let times = failures.max(stopped);
-                let line = format!("{subject} has begun to fail, {times} times so far{error}");
-                verdict.failing.push(((*kind != Kind::Query).then(|| name.clone()), line));
-                verdict.must_go_back |=
-                    matches!(kind, Kind::Command | Kind::Query) && has_worked && crashes >= CRASHES;
-            } else if failures > 0 {
-                verdict.notes.push(format!(
-                    "warning: {subject} has failed at {failures} of {} calls{error}",
-                    calls.max(failures + successes)
-                ));
-            } else if calls > 0 {
-                called.push(format!("{name} {calls}"));
-            } else if !uncalled.contains(name) {
-                uncalled.push(name.clone());
+                    .push(format!("warning: {subject} fails, as before this deployment{error}")),
+                Finding::FailsSometimes { failures, calls } => verdict.notes.push(format!(
+                    "warning: {subject} has failed at {failures} of {calls} calls{error}"
+                )),
+                Finding::Works { calls } => working.push(format!("{name} {calls}")),
+                Finding::Uncalled if uncalled.contains(name) => {}
+                Finding::Uncalled => uncalled.push(name.clone()),
             }
         }
-        // One function can have several kinds.
-        let is_called = |it: &Function| it.counts.calls > same(start, it).counts.calls;
-        uncalled.retain(|name| !now.functions.iter().any(|it| it.name == *name && is_called(it)));
-        for (title, names) in [("Calls without a failure", called), ("Nobody has called", uncalled)]
-        {
-            verdict
-                .notes
-                .extend((!names.is_empty()).then(|| format!("{title}: {}", names.join(", "))));
-        }
+
+        // One name can have several kinds, such as a command that is also a timer.
+        uncalled.retain(|name| !is_called_as_any_kind(name, moments));
+        verdict.note_list("Calls without a failure", &working);
+        verdict.note_list("Nobody has called", &uncalled);
         verdict
+    }
+
+    fn note_list(&mut self, title: &str, items: &[String]) {
+        if !items.is_empty() {
+            self.notes.push(format!("{title}: {}", items.join(", ")));
+        }
+    }
+}
+
+/// What the watch says about one function.
+enum Finding {
+    /// The deployment is not to blame.
+    FailsAsBefore,
+    /// Its calls fail and none succeeds, or its timers, effects or workflows have stopped.
+    BeginsToFail {
+        times: u64,
+    },
+    /// The callers may be to blame, so this is only a warning.
+    FailsSometimes {
+        failures: u64,
+        calls: u64,
+    },
+    Works {
+        calls: u64,
+    },
+    Uncalled,
+}
+
+/// How a function did before the deployment.
+#[derive(PartialEq)]
+enum Record {
+    Worked,
+    Failed,
+    /// It is new, or had neither a success nor a failure.
+    Unknown,
+}
+
+impl Record {
+    fn of(before: &Function) -> Self {
+        if successes(before) > 0 && before.failures_in_row < FAILURES_FOR_ROLLBACK {
+            Self::Worked
+        } else if before.counts.failures > 0 {
+            Self::Failed
+        } else {
+            Self::Unknown
+        }
+    }
+}
+
+/// What one function has done with the new version.
+struct Conduct {
+    kind: Kind,
+    record: Record,
+    /// The calls during the watch, and how they have ended.
+    calls: u64,
+    successes: u64,
+    failures_in_watch: u64,
+    /// If it has failed between the switch and the watch: its present failures in a row, or its effects that
+    /// were given up. These can include failures during the watch, so the two numbers are never added.
+    failures_since_switch: u64,
+    has_succeeded_since_switch: bool,
+    /// Its timers, effects and workflows that have stopped since the switch, and wait for an operator.
+    stopped_work: u64,
+}
+
+impl Conduct {
+    fn of(now: &Function, moments: Moments<'_>) -> Self {
+        let before = find(moments.before, now);
+        let start = find(moments.start, now);
+
+        let has_failed_before_watch = start.troubled_ms > before.troubled_ms;
+        let given_up = now.given_up.saturating_sub(before.given_up);
+        let failures_since_switch =
+            if has_failed_before_watch { now.failures_in_row.max(given_up) } else { 0 };
+
+        // A node that restarts counts from zero, so each number can shrink.
+        Self {
+            kind: now.kind,
+            record: Record::of(&before),
+            calls: now.counts.calls.saturating_sub(start.counts.calls),
+            successes: successes(now).saturating_sub(successes(&start)),
+            failures_in_watch: now.counts.failures.saturating_sub(start.counts.failures),
+            failures_since_switch,
+            has_succeeded_since_switch: successes(now) > successes(&before),
+            stopped_work: stopped_work(now).saturating_sub(stopped_work(&before)),
+        }
+    }
+
+    fn failures(&self) -> u64 {
+        self.failures_in_watch.max(self.failures_since_switch)
+    }
+
+    /// The first rule that fits decides.
+    fn finding(&self) -> Finding {
+        let failures = self.failures();
+        let only_fails = failures > 0 && self.successes == 0;
+
+        if failures > 0 && self.record == Record::Failed {
+            Finding::FailsAsBefore
+        } else if only_fails || self.stopped_work > 0 {
+            Finding::BeginsToFail { times: failures.max(self.stopped_work) }
+        } else if failures > 0 {
+            Finding::FailsSometimes { failures, calls: self.calls.max(failures + self.successes) }
+        } else if self.calls > 0 {
+            Finding::Works { calls: self.calls }
+        } else {
+            Finding::Uncalled
+        }
+    }
+
+    /// For a function that has begun to fail: whether clients could use it before, and now surely cannot.
+    fn must_go_back(&self) -> bool {
+        // Other work waits for a corrected version, and an effect can fail because of its receiver.
+        let has_clients = matches!(self.kind, Kind::Command | Kind::Query);
+
+        // If the new version has had successes, the failures that this watch has not seen prove too little.
+        let failures =
+            if self.has_succeeded_since_switch { self.failures_in_watch } else { self.failures() };
+
+        has_clients && self.record == Record::Worked && failures >= FAILURES_FOR_ROLLBACK
     }
 }
 
 /// A refusal shows neither that a function works, nor that it fails.
-fn successes_of(Function { counts, .. }: &Function) -> u64 {
+fn successes(Function { counts, .. }: &Function) -> u64 {
     counts.calls.saturating_sub(counts.failures + counts.refusals)
 }
 
-fn same(all: &Functions, like: &Function) -> Function {
-    let found = all.functions.iter().find(|it| (it.kind, &it.name) == (like.kind, &like.name));
-    found.cloned().unwrap_or_default()
+fn stopped_work(function: &Function) -> u64 {
+    function.queue.map_or(0, |queue| queue.failed)
+}
+
+/// Returns the numbers of the same function at another moment. A new function has zeros.
+fn find(all: &Functions, wanted: &Function) -> Function {
+    let is_same = |other: &&Function| other.kind == wanted.kind && other.name == wanted.name;
+    all.functions.iter().find(is_same).cloned().unwrap_or_default()
+}
+
+fn is_called_as_any_kind(name: &str, moments: Moments<'_>) -> bool {
+    let mut kinds = moments.now.functions.iter().filter(|function| function.name == name);
+    kinds.any(|function| Conduct::of(function, moments).calls > 0)
+}
+
+/// Returns the end of a sentence: a colon and the error, or nothing.
+fn newest_error(all: &Functions, function: &Function) -> String {
+    let mut failures = all.failures.iter();
+    let newest =
+        failures.find(|failure| failure.kind == function.kind && failure.name == function.name);
+    newest.map(|failure| format!(": {}", failure.error)).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -91,6 +238,10 @@ mod tests {
     use protocol::internal::functions::Counts;
 
     use super::*;
+
+    fn judge(before: &Functions, start: &Functions, now: &Functions) -> Verdict {
+        Verdict::of(Moments { before, start, now })
+    }
 
     fn numbers(kind: Kind, (calls, failures): (u64, u64)) -> Functions {
         let counts = Counts { calls, failures, ..Counts::default() };
@@ -102,14 +253,14 @@ mod tests {
     fn effects_that_were_given_up_before_a_second_watch_count() {
         let (before, mut now) = (numbers(Kind::Effect, (9, 0)), numbers(Kind::Effect, (3, 3)));
         (now.functions[0].given_up, now.functions[0].troubled_ms) = (1, 1);
-        assert_eq!(Verdict::of(&before, &now, &now).failing.len(), 1);
+        assert_eq!(judge(&before, &now, &now).failing.len(), 1);
     }
 
     #[test]
     fn second_watch_does_not_go_back_from_a_version_that_has_had_successes() {
         let (before, mut now) = (numbers(Kind::Command, (9, 0)), numbers(Kind::Command, (900, 5)));
         (now.functions[0].failures_in_row, now.functions[0].troubled_ms) = (5, 1);
-        assert!(!Verdict::of(&before, &now, &now).must_go_back);
+        assert!(!judge(&before, &now, &now).must_go_back);
     }
 
     #[test]
@@ -119,8 +270,8 @@ mod tests {
             all.functions.extend(numbers(Kind::Timer, (calls, 0)).functions);
             all
         };
-        assert_eq!(Verdict::of(&both(0), &both(0), &both(0)).notes, ["Nobody has called: pay"]);
-        let notes = Verdict::of(&both(0), &both(0), &both(2)).notes;
+        assert_eq!(judge(&both(0), &both(0), &both(0)).notes, ["Nobody has called: pay"]);
+        let notes = judge(&both(0), &both(0), &both(2)).notes;
         assert_eq!(notes, ["Calls without a failure: pay 2"]);
     }
 
@@ -129,9 +280,9 @@ mod tests {
         let (mut before, mut now) =
             (numbers(Kind::Command, (9, 0)), numbers(Kind::Command, (15, 5)));
         now.functions[0].counts.refusals = 1;
-        assert!(Verdict::of(&before, &before, &now).must_go_back);
+        assert!(judge(&before, &before, &now).must_go_back);
         (before.functions[0].counts.refusals, now.functions[0].counts.refusals) = (9, 10);
-        assert!(!Verdict::of(&before, &before, &now).must_go_back);
+        assert!(!judge(&before, &before, &now).must_go_back);
     }
 
     #[test]
@@ -148,7 +299,7 @@ mod tests {
             (Kind::Command, (9, 0), (12, 0), false, false, "without a failure: pay 3"),
         ] {
             let before = numbers(kind, before);
-            let verdict = Verdict::of(&before, &before, &numbers(kind, now));
+            let verdict = judge(&before, &before, &numbers(kind, now));
             assert_eq!(
                 (!verdict.failing.is_empty(), verdict.must_go_back),
                 (fails, goes_back),

@@ -3,6 +3,7 @@
 //! Four threads share it, so that neither a large backup nor a silent node delays the entries: one
 //! follows the leader's log, one makes and tries backups, one lists the files, and one tells the nodes what can be restored.
 
+mod backup_loop;
 mod backups;
 mod ending;
 mod entries;
@@ -166,7 +167,7 @@ fn keep(save: &Arc<Save>) -> Result<Infallible> {
     let (ended, end) = mpsc::sync_channel(1);
     let works: [Work; 4] = [
         Box::new(|it| it.follow(collected)),
-        Box::new(Archiver::make_backups),
+        Box::new(backup_loop::make_backups),
         Box::new(|it| it.keep_listing()),
         Box::new(|it| it.tell_nodes()),
     ];

@@ -1,0 +1,259 @@
+//! The first half of a dry run: chosen entries run on the data that they have met.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use bytes::Bytes;
+use protocol::internal::edits::Edit;
+use protocol::internal::orders::{EntryWrites, Repetition, Run};
+use protocol::machine::CommandResult;
+use protocol::machine::entries::{Entry, EntryKind};
+use protocol::machine::tables::{Invocation, Refusal};
+use raft::consensus::{Index, LogId, Term};
+use state_machine::internal::Logged;
+
+use crate::upgrade::comparison::{ENOUGH_COMMANDS, load_both};
+use crate::upgrade::findings::{Findings, Subject};
+use crate::upgrade::history::History;
+use crate::upgrade::nodes::{Change, Node};
+use crate::upgrade::trial::Trial;
+use crate::upgrade::waiting::Pair;
+
+/// Besides the newest commands, it runs so many entries of each shape, so that a rare branch is tried.
+const OF_EACH_SHAPE: usize = 5;
+const MAX_SHAPES: usize = 1000;
+/// A new migration runs anew for each entry, because the logged writes may not fit its tables. After this time, it runs only once.
+const SLOW_MIGRATION: Duration = Duration::from_millis(100);
+/// One slow run is not enough, because the first run also warms the caches.
+const SLOW_RUNS: usize = 2;
+/// About so many bytes of writes are repeated in one request.
+const REPEATED_BYTES: usize = 1 << 20;
+
+/// Returns the versions if they have come to the present data, unchanged. The error says why the past cannot be used.
+pub(super) async fn run(
+    change: &Change,
+    node: &Node,
+    history: &History,
+    findings: &mut Findings,
+) -> Result<Option<Pair>> {
+    let runs = history.runs.as_ref().context("the log lacks what some entries have written")?;
+    let loaded = Box::pin(load_both(change, node, history)).await;
+    let (old, new) = loaded.map_err(|objection| anyhow!("on earlier data, {objection}"))?;
+    let old = old.map_err(|fault| anyhow!("the old version {fault}"))?;
+
+    let applied = history.start().index.0;
+    let mut past = Past { history, runs, trials: [old, new], applied, migrations: None };
+    match past.run(findings).await {
+        Ok(Arrival::AtPresent) => {
+            let last = LogId::new(Term(past.term_at(past.applied)), Index(past.applied));
+            Ok(Some(Pair { last, ..Pair::after(history, past.trials) }))
+        }
+        outcome => {
+            let [old, new] = past.trials;
+            findings.count_ends(&new).await;
+            tokio::join!(old.end(), new.end());
+            outcome.map(|_| None)
+        }
+    }
+}
+
+/// Where both versions are after the chosen entries.
+enum Arrival {
+    AtPresent,
+    /// The history ends earlier, or the new version has committed its migrations.
+    Elsewhere,
+}
+
+/// The entries that both versions run.
+#[derive(Default)]
+struct Choice {
+    entries: BTreeSet<u64>,
+    /// The last entry of the history that has brought a migration, or 0.
+    last_migration: u64,
+}
+
+/// Entries of one shape have probably taken the same branch of the program.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Shape<'a> {
+    /// `None` for a timer or an outcome.
+    command: Option<&'a str>,
+    refusal: Option<String>,
+    /// [`Logged::shape`], or 0 once there are too many shapes.
+    writes: u64,
+}
+
+/// Both versions on their way through a history.
+struct Past<'a> {
+    history: &'a History,
+    runs: &'a BTreeMap<u64, Run>,
+    trials: [Trial; 2],
+    applied: u64,
+    /// What the new version must commit before the next writes.
+    migrations: Option<Bytes>,
+}
+
+impl Past<'_> {
+    async fn run(&mut self, findings: &mut Findings) -> Result<Arrival> {
+        let has_migrated = self.compare_chosen(findings).await?;
+
+        // Migrations that fail on all earlier data may still work on the present data.
+        if let Some(why) = findings.unmigrated.take()
+            && findings.comparison.differences.compared == 0
+        {
+            bail!("on earlier data, {why}");
+        }
+        findings.comparison.first = self.history.start().index.0 + 1;
+
+        if has_migrated || !self.history.is_complete() {
+            return Ok(Arrival::Elsewhere);
+        }
+        self.repeat_to(self.history.covered.0).await?;
+        Ok(Arrival::AtPresent)
+    }
+
+    /// Returns whether the new migrations were so slow that the new version has to commit them.
+    async fn compare_chosen(&mut self, findings: &mut Findings) -> Result<bool> {
+        let choice = self.choose();
+        let mut slow_runs = 0;
+        let mut has_migrated = false;
+
+        for (done, &index) in choice.entries.iter().enumerate() {
+            // The new migrations can be committed only after the logged ones. If they are slow, the entries before are left out.
+            let can_commit = index > choice.last_migration;
+            let Some(at) = self.place(index) else { continue };
+            if slow_runs >= SLOW_RUNS && !can_commit {
+                continue;
+            }
+            if !findings.goes_on(choice.entries.len() - done) {
+                break;
+            }
+
+            self.repeat_to(index - 1).await?;
+            let History { entries, callers, levels, .. } = self.history;
+            let subject = Subject {
+                logged_at: index,
+                index,
+                entry: &entries[at],
+                caller: callers.of(index),
+                level: levels[at],
+            };
+            let migration = findings.compare(&self.trials, &subject).await;
+
+            if let Some((writes, took)) = migration
+                && took > SLOW_MIGRATION
+            {
+                slow_runs += 1;
+                if slow_runs >= SLOW_RUNS && can_commit && !has_migrated {
+                    self.migrations = Some(writes);
+                    has_migrated = true;
+                }
+            }
+        }
+        Ok(has_migrated)
+    }
+
+    /// Chooses the newest commands, and the newest entries of each shape.
+    fn choose(&self) -> Choice {
+        let mut choice = Choice::default();
+        let mut seen = BTreeMap::<Shape<'_>, usize>::new();
+        let mut commands = 0;
+
+        for (&index, run) in self.runs.iter().rev() {
+            let Some(at) = self.place(index) else { continue };
+            let entry = &self.history.entries[at];
+            let is_command = entry.header.kind == EntryKind::Command;
+            commands += usize::from(is_command);
+
+            let logged = Logged::of(&run.writes);
+            if logged.migrations.is_some() {
+                choice.last_migration = choice.last_migration.max(index);
+            }
+
+            let invocation = Invocation::parse(&entry.command).ok().filter(|_| is_command);
+            let shape = Shape {
+                command: invocation.map(|invocation| invocation.name),
+                refusal: refusal_of(run),
+                writes: if seen.len() < MAX_SHAPES { logged.shape } else { 0 },
+            };
+            let of_this_shape = seen.entry(shape).or_default();
+            *of_this_shape += 1;
+
+            // Ends of effects and timers are many, and alike.
+            let most = if is_command { OF_EACH_SHAPE } else { 4 * OF_EACH_SHAPE };
+            let is_recent_command = is_command && commands <= ENOUGH_COMMANDS;
+            if calls_program(entry) && (*of_this_shape <= most || is_recent_command) {
+                choice.entries.insert(index);
+            }
+        }
+        choice
+    }
+
+    /// Gives both versions the logged writes, up to this entry.
+    async fn repeat_to(&mut self, last: u64) -> Result<()> {
+        while self.applied < last {
+            let of_old = self.next_repetition(last);
+            let last_index = of_old.last_index;
+
+            let mut of_new = of_old.clone();
+            if let Some(writes) = self.migrations.take() {
+                let index = of_new.first_index;
+                of_new.writes.insert(0, EntryWrites { index, writes, may_differ: false });
+            }
+
+            let [old, new] = &self.trials;
+            let (old_outcome, new_outcome) = tokio::join!(old.repeat(of_old), new.repeat(of_new));
+            old_outcome?;
+            new_outcome.map_err(|why| anyhow!("after the new migrations, {why}"))?;
+            self.applied = last_index;
+        }
+        Ok(())
+    }
+
+    /// Returns the writes after the applied entry, up to `last` or to [`REPEATED_BYTES`].
+    fn next_repetition(&self, last: u64) -> Repetition {
+        let first_index = self.applied + 1;
+        let mut last_index = last;
+        let mut writes = Vec::new();
+        let mut bytes = 0;
+
+        for (&index, run) in self.runs.range(first_index..=last) {
+            writes.push(EntryWrites { index, writes: run.writes.clone(), may_differ: false });
+            bytes += run.writes.len();
+            if bytes >= REPEATED_BYTES {
+                last_index = index;
+                break;
+            }
+        }
+
+        let level = self.place(last_index).map_or(0, |at| self.history.levels[at].into());
+        Repetition { first_index, last_index, last_term: self.term_at(last_index), level, writes }
+    }
+
+    /// The place of an entry in the history.
+    fn place(&self, index: u64) -> Option<usize> {
+        index.checked_sub(self.history.start().index.0 + 1)?.try_into().ok()
+    }
+
+    fn term_at(&self, index: u64) -> u64 {
+        self.place(index)
+            .map_or(self.history.start().term.0, |at| self.history.entries[at].header.term)
+    }
+}
+
+/// An import or an operator's SQL does not, so both versions would do the same.
+fn calls_program(entry: &Entry) -> bool {
+    if entry.header.kind == EntryKind::Command {
+        return true;
+    }
+    match Edit::decode(&entry.command) {
+        Some(edit) => matches!(edit, Edit::Timer { .. } | Edit::Workflow { .. }),
+        None => entry.event().is_some_and(|event| event.sql.is_none()),
+    }
+}
+
+/// Returns the kind of the refusal.
+fn refusal_of(run: &Run) -> Option<String> {
+    let CommandResult::Refused(why) = run.result() else { return None };
+    Refusal::parse(&why).map(|refusal| refusal.error)
+}
