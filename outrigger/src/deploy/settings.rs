@@ -1,7 +1,7 @@
 //! `outrigger.toml`: the program, the hosts, the file of secrets and the archive.
 
 use std::fs;
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

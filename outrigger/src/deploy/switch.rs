@@ -182,7 +182,7 @@ impl Deployment<'_> {
         say(&format!("Watching the functions for {}", humantime::format_duration(limit)));
         let verdict = self.wait_for_verdict(before, start, limit, old.is_some())?;
         verdict.notes.iter().for_each(|note| say(note));
-        self.carry_out(&verdict, old)
+        self.act_on(&verdict, old)
     }
 
     /// Ends before the `limit` only to go back.
@@ -217,7 +217,7 @@ impl Deployment<'_> {
     }
 
     /// Fails if a function has begun to fail. The error says which version runs, and what the user can do.
-    fn carry_out(&mut self, verdict: &Verdict, old: Option<Deployed>) -> Result<()> {
+    fn act_on(&mut self, verdict: &Verdict, old: Option<Deployed>) -> Result<()> {
         let Some(first) = verdict.failing.first() else { return Ok(()) };
         let lines: Vec<_> = verdict.failing.iter().map(|failing| &*failing.sentence).collect();
         let lines = lines.join("\n");

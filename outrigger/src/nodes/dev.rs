@@ -34,9 +34,11 @@ use self::versions::{FirstSwitch, upgrade_when_saved};
 use crate::backups::scratch::source_of_load;
 use crate::base::error::{CommandError, keeps_running};
 use crate::base::logs::{self, Follower};
-use crate::base::output::print;
+use crate::base::output::{as_warnings, print};
 use crate::base::ports::{self, HTTP_OFFSET, RAFT_OFFSET};
+use crate::base::shell::{invoked_as, with_paths};
 use crate::base::signals::StopSignals;
+use crate::base::waiting::{pause, runtime};
 use crate::nodes::cluster::{Cluster, LOG_FILE};
 use crate::supervisor::control::{self, ControlError, Request, RunningSupervisor};
 use crate::supervisor::readiness::{Readiness, State};
@@ -127,7 +129,7 @@ pub(crate) fn run(dev: &Dev) -> Result<ExitCode> {
     // Before any directory is created, or any setting is replaced.
     dev.programs.check()?;
     check_load(dev.load.as_deref())?;
-    commands::runtime()?.block_on(async {
+    runtime()?.block_on(async {
         let mut stops = StopSignals::listen()?;
         let mut cluster = Cluster::open(dev)?;
         let temporary = cluster.is_temporary.then(|| cluster.directory.clone());
@@ -173,12 +175,12 @@ impl Foreground {
         match control::find(Some(&cluster.directory)) {
             Ok(mut found) => {
                 let running = found.description.nodes.first();
-                let running = running.map(|node| commands::with_paths(&node.program));
-                let wanted = commands::with_paths(&cluster.programs.program);
+                let running = running.map(|node| with_paths(&node.program));
+                let wanted = with_paths(&cluster.programs.program);
                 ensure!(
                     running.is_none_or(|running| running == wanted),
                     "the cluster is running with another program. To replace it: {} upgrade -- PROGRAM",
-                    commands::invoked_as()
+                    invoked_as()
                 );
                 let started = Cluster::read(&cluster.directory)?;
                 if cluster.programs.etcd && !started.programs.etcd {
@@ -213,7 +215,7 @@ impl Foreground {
                 let log = logs::tail(&cluster.directory.join(LOG_FILE), 3);
                 bail!("cannot start the supervisor: {log}");
             }
-            control::pause(Duration::from_millis(1));
+            pause(Duration::from_millis(1));
         }
     }
 
@@ -296,13 +298,13 @@ impl Foreground {
         }
         let client = Client::new(self.found.description.client_options());
         let answer = client.query(state_machine::WARNINGS_QUERY.into()).await;
-        answer.map(|it| commands::as_warnings(&it.result)).unwrap_or_default()
+        answer.map(|it| as_warnings(&it.result)).unwrap_or_default()
     }
 
     fn greeting(&self, leader: &str) -> String {
         let Cluster { nodes, port_base, directory, is_temporary, .. } = &self.cluster;
         let http = format!("http://127.0.0.1:{}", port_base + HTTP_OFFSET);
-        let outrigger = commands::invoked_as();
+        let outrigger = invoked_as();
         let (machine, examples) = match self.cluster.programs.title() {
             Some(program) if self.has_tables() => (
                 format!("each with its own {program}"),

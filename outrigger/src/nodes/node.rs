@@ -27,6 +27,7 @@ use self::config::Config;
 use self::waiting::Waiting;
 use crate::backups::scratch::source_of_load;
 use crate::base::error::usage;
+use crate::base::files::real_path;
 use crate::base::output::print_line;
 use crate::base::ports;
 use crate::supervisor::control::{self, ControlError};
@@ -144,7 +145,7 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
         return print_line(&config.to_text());
     }
     let Config { given, mut node, etcd_port, .. } = config;
-    let directory = control::real_path(&node.dir)?;
+    let directory = real_path(&node.dir)?;
     match control::find(Some(&directory)) {
         Ok(found) => {
             let (place, pid) = (directory.display(), found.description.supervisor);

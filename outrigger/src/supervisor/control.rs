@@ -29,7 +29,6 @@ use tokio::time::{sleep, timeout};
 use crate::base::files::real_path;
 use crate::base::logs;
 use crate::base::ports::RAFT_OFFSET;
-use crate::base::waiting::pause;
 
 /// Names of the sockets begin with this.
 const PREFIX: &str = "outrigger/";

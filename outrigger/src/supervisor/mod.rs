@@ -45,7 +45,7 @@ pub(crate) use node::{
 };
 use process::Process;
 
-use self::control::{self, Asked, Description, NodeDescription, Request};
+use self::control::{Asked, Description, NodeDescription, Request};
 use crate::base::files::real_path;
 use crate::base::notify;
 use crate::base::signals::StopSignals;

@@ -50,8 +50,9 @@ use protocol::client::operator::{Operator, Request};
 use raft_client::Options;
 
 use crate::base::output::print;
+use crate::base::shell::{invoked_as, with_paths};
 use crate::base::waiting::runtime;
-use crate::supervisor::commands::{self, ClusterArgs};
+use crate::supervisor::commands::ClusterArgs;
 use crate::supervisor::control::{Description, RunningSupervisor};
 use crate::supervisor::readiness;
 
@@ -194,7 +195,7 @@ impl Upgrade {
             return Ok(());
         }
         let way_back = if probe::brakes(&found.description, change).await.is_some_and(|it| it.1) {
-            format!("{} rollback{}", commands::invoked_as(), self.cluster.as_flag())
+            format!("{} rollback{}", invoked_as(), self.cluster.as_flag())
         } else {
             format!("restore the files, and run `{}` again", self.as_command())
         };
@@ -216,7 +217,7 @@ impl Upgrade {
         let old = before.iter().find_map(|node| node.program.cluster);
         let old_command = found.description.nodes.first().map(|node| node.program.join(" "));
         // The nodes may run in another directory than this command.
-        let program = commands::with_paths(&self.program);
+        let program = with_paths(&self.program);
         restart::one_by_one(found, &program, !self.recompute).await?;
         let change = Change::read(&found.description).await?;
         // The nodes may have switched by themselves, when the last one started.
@@ -242,7 +243,7 @@ impl Upgrade {
     }
 
     fn as_command(&self) -> String {
-        format!("{} upgrade{}", commands::invoked_as(), self.cluster.as_flag())
+        format!("{} upgrade{}", invoked_as(), self.cluster.as_flag())
     }
 }
 

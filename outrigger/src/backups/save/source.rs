@@ -63,7 +63,7 @@ pub(crate) struct Source {
 }
 
 /// A snapshot with all commands that were acknowledged before it was asked for.
-pub(super) struct Snapshot {
+pub(crate) struct Snapshot {
     pub(super) index: u64,
     endpoint: Endpoint,
 }
@@ -207,7 +207,7 @@ impl Source {
         self.local.as_ref().is_some_and(|local| local.is_whole_cluster)
     }
 
-    pub(super) fn take_snapshot(&self, may_be_stale: bool) -> Result<Snapshot> {
+    pub(crate) fn take_snapshot(&self, may_be_stale: bool) -> Result<Snapshot> {
         runtime()?.block_on(async {
             let (mut nodes, mut reasons) = (Vec::new(), Vec::new());
             for (endpoint, status) in Client::new(self.options.clone()).status_of_all().await {
@@ -338,7 +338,7 @@ fn advise(advice: &str, reasons: &[String]) -> anyhow::Error {
 impl Snapshot {
     /// Returns the number of bytes. A node on this machine may have an earlier release, which sends
     /// no snapshots; so its file is read.
-    pub(super) fn copy(&self, source: &Source, to: &File) -> io::Result<u64> {
+    pub(crate) fn copy(&self, source: &Source, to: &File) -> io::Result<u64> {
         if let Some(node) = source.node_at(&self.endpoint) {
             let path = newest_snapshot_in(&node.directory)?;
             let file = large_file::kept(File::open(&path)?)?;

@@ -18,7 +18,6 @@ use crate::backups::save::{Save, Saved};
 use crate::backups::scratch::{NeedsProgram, Scratch, without_program};
 use crate::base::error::usage;
 use crate::base::output::{eprint_line, print};
-use crate::base::sweeper;
 use crate::base::waiting::pause;
 use crate::supervisor::Programs;
 

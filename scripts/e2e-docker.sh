@@ -1,1 +1,0 @@
-scenarios/e2e-docker.sh

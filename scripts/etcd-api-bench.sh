@@ -1,1 +1,0 @@
-bench/etcd-api-bench.sh

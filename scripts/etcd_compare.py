@@ -1,1 +1,0 @@
-scenarios/etcd_compare.py

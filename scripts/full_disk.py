@@ -1,1 +1,0 @@
-scenarios/full_disk.py

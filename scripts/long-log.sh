@@ -1,1 +1,0 @@
-bench/long-log.sh

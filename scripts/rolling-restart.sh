@@ -1,1 +1,0 @@
-bench/rolling-restart.sh

@@ -1,1 +1,0 @@
-scenarios/web_service.py
