@@ -32,7 +32,7 @@ BESIDE = (
 
 # Released messages name these pages. Each now says where its content is.
 FORMER = "copies etcd helm http live machine-protocol operations own-state repairs rust-api sql time tutorial versions"
-# What an author and an operator read first. python/test_ways.py and scripts/scenarios/deploy.py run their examples.
+# What an author and an operator read first. python/tests/test_ways.py and scripts/scenarios/deploy.py run their examples.
 AUTHOR = (
     "start/install start/tutorial write/commands write/migrations write/clients write/testing write/timers \
           write/effects write/workflows"

@@ -4,19 +4,15 @@
 """
 
 # ruff: noqa: F401 (See the end of this file.)
+import sys as _sys
 from typing import Any
 
-from ._app import App
-from ._client import AppClient, AsyncAppClient
-from ._effect import Effect
-from ._errors import Committed, Refused, Unavailable, Unknown
-from ._flow import Flow, Step
-from ._http import Answer, Client
-from ._money import FloatWarning
-from ._names import dropped, named
-from ._own_state import DurableMachine, Entry, Machine, Simulation, _Agenda, run
-from ._sandbox import Sandbox
-from ._tables import (
+from ._base.effect import Effect
+from ._base.errors import Committed, Refused, Unavailable, Unknown
+from ._client.app_clients import AppClient, AsyncAppClient
+from ._client.http import Answer, Client
+from ._functions.flow import Flow, Step
+from ._functions.transaction import (
     Cancelled,
     CommandFailed,
     ConstraintFailed,
@@ -37,7 +33,12 @@ from ._tables import (
     WorkflowExists,
     _Session,
 )
-from ._types import InvalidValue
+from ._own_state import DurableMachine, Entry, Machine, Simulation, _Agenda, run
+from ._program.app import App
+from ._sandbox import Sandbox
+from ._values.arguments import InvalidValue
+from ._values.money import FloatWarning
+from ._values.names import dropped, named
 
 __all__ = [
     "Answer", "App", "AppClient", "AsyncAppClient", "Cancelled", "Client", "CommandFailed", "Committed",
@@ -52,3 +53,7 @@ __all__ = [
 # the module that the class names, so this module imports `Any`, `T`, `_Agenda` and `_Session`.
 for _name in __all__:
     globals()[_name].__module__ = __name__
+
+# Up to 0.1.20, a pickle of a public class named one of these modules.
+for _name in "_flow", "_money", "_tables", "_types":
+    _sys.modules[f"{__name__}.{_name}"] = _sys.modules[__name__]

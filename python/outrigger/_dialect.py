@@ -16,13 +16,15 @@ from sqlalchemy.dialects.sqlite.base import (
 )
 from sqlalchemy.sql import elements
 
-from . import _decimals, _times, dbapi
-from ._app import App
-from ._compiler import Compiler
-from ._kinds import TEMPORAL, Kind, Kinds
-from ._parameters import tokens
+from . import dbapi
+from ._orm import decimals
+from ._orm import times as _times
+from ._orm.compiler import Compiler
+from ._orm.kinds import TEMPORAL, Kind, Kinds
+from ._orm.unlisted import stored_default
+from ._program.app import App
 from ._sandbox import Sandbox
-from ._unlisted import stored_default
+from ._values.parameters import tokens
 
 # mypy: disable-error-code="no-untyped-call, no-any-return"
 
@@ -121,7 +123,7 @@ class Dialect(SQLiteDialect):
     ddl_compiler = _DdlCompiler
     type_compiler_cls = _TypeCompiler
     colspecs = util.update_copy(SQLiteDialect.colspecs, {
-        types.Numeric: _decimals.Numeric, types.Float: types.Float, types.DateTime: _times.DateTime, types.Uuid: _Uuid})
+        types.Numeric: decimals.Numeric, types.Float: types.Float, types.DateTime: _times.DateTime, types.Uuid: _Uuid})
     ischema_names = util.update_copy(SQLiteDialect.ischema_names, {"DECIMAL_TEXT": types.NUMERIC})
 
     def __init__(self, edition: int | None = None, **options: Any) -> None:

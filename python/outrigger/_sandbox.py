@@ -13,14 +13,15 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 import msgspec
 
-from . import _carrier
-from ._app import App
-from ._client import Caller, refusal
-from ._conversation import LEVEL_OF_EDITIONS, Request, read_request, send
-from ._effect import Effect
-from ._tables import EPOCH, MILLISECOND, Reader, Transaction, Workflow
-from ._types import encode
-from ._values import Values
+from ._base.effect import Effect
+from ._client.app_clients import Caller
+from ._functions.refusals import refusal
+from ._functions.transaction import EPOCH, MILLISECOND, Reader, Transaction, Workflow
+from ._program.app import App
+from ._program.conversation import LEVEL_OF_EDITIONS, Request, read_request, send
+from ._values import carrier
+from ._values.arguments import encode
+from ._values.sql import Values
 from .dbapi import SandboxConnection
 
 # pyright: reportPrivateUsage=false
@@ -155,7 +156,7 @@ class Sandbox(Caller):
         ```
         """
         def effect(fields: dict[str, Any]) -> Effect:
-            found = Effect({**fields, "data": _carrier.read_keywords(self._effect(fields["name"]), fields["args"].encode(), False)}, 1)
+            found = Effect({**fields, "data": carrier.read_keywords(self._effect(fields["name"]), fields["args"].encode(), False)}, 1)
             if fields.get("is_cancelled"):
                 vars(found)["is_cancelled"] = True
             return found
@@ -174,7 +175,7 @@ class Sandbox(Caller):
         if not (found := next((it for it in self._last["effects"] if it["id"] == effect.id), None)):
             raise ValueError(f"{effect} does not wait")
         rules = self._app._rules(LEVEL_OF_EDITIONS, not found.get("without_edition"))
-        text = _carrier.write_result(self._effect(effect.name), result, rules).decode() if error is None else None
+        text = carrier.write_result(self._effect(effect.name), result, rules).decode() if error is None else None
         self._order(finish={"effect": effect.id, "result": text, "error": error})
 
     def workflow(self, id: str) -> Workflow | None:

@@ -17,12 +17,12 @@ import sqlalchemy as sa
 from alembic.migration import MigrationContext
 from sqlalchemy import Connection, MetaData, exc
 
-from ._app import App
-from ._changes import Change, change_of, index_stays
-from ._conversions import kind_of
-from ._declared import Declared
-from ._definitions import Column, Index, Table, names_in
-from ._rebuild import Migration, alter, quoted
+from ._orm.changes import Change, change_of, index_stays
+from ._orm.conversions import kind_of
+from ._orm.declared import Declared
+from ._orm.definitions import Column, Index, Table, names_in
+from ._orm.rebuild import Migration, alter, quoted
+from ._program.app import App
 from ._sandbox import Sandbox
 from .sqlalchemy import engine
 

@@ -13,11 +13,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, time, timezone
 from typing import Any
 
-from ._errors import Refused
-from ._parameters import by_position
-from ._tables import ConstraintFailed, Reader, SqlError
-from ._types import InvalidValue
-from ._values import from_sql
+from ._base.errors import Refused
+from ._functions.transaction import ConstraintFailed, Reader, SqlError
+from ._values.arguments import InvalidValue
+from ._values.parameters import by_position
+from ._values.sql import from_sql
 
 # pyright: reportPrivateUsage=false
 

@@ -16,13 +16,14 @@ from sqlalchemy import Engine, create_engine, event, exc, pool
 from sqlalchemy.dialects import registry
 from sqlalchemy.orm import Session
 
-from . import _money, dbapi
-from ._app import _EDITION
-from ._client import AppClient, AsyncAppClient
-from ._errors import Refused
-from ._reading import ReadingConnection
+from . import dbapi
+from ._base.errors import Refused
+from ._client.app_clients import AppClient, AsyncAppClient
+from ._functions.transaction import NotFound, Reader, SqlError, Transaction
+from ._orm.reading import ReadingConnection
+from ._program.app import _EDITION
 from ._sandbox import Sandbox
-from ._tables import NotFound, Reader, SqlError, Transaction
+from ._values import money
 
 # pyright: reportPrivateUsage=false
 
@@ -93,7 +94,7 @@ class _Part:
     def __init__(self, tables: Reader, kind: Any) -> None:
         token = _opening.set(tables)
         try:
-            self._connection = _engine(_money.is_strict()).connect()
+            self._connection = _engine(money.is_strict()).connect()
         finally:
             _opening.reset(token)
         self._tables, self._blocks = tables, list[Any]()  # The savepoint of each open `with` block.

@@ -2,9 +2,11 @@
 
 import gc
 from collections.abc import Iterator
+from typing import Any
 
-import judge_postgres
 import pytest
+from support import judge_postgres
+from support.workflows import Shop, version
 
 
 def pytest_collection_finish() -> None:
@@ -19,3 +21,16 @@ def postgres() -> Iterator[judge_postgres.Postgres]:
         pytest.skip("the judges of SQL, migrations and imports: PostgreSQL is not installed")
     with judge_postgres.running(programs) as server:
         yield server
+
+
+@pytest.fixture
+def shop_with() -> Iterator[Any]:
+    shops: list[Shop] = []
+
+    def open_shop(*program: str, edition: int | None = None) -> Shop:
+        shops.append(Shop(version(*program, edition=edition)["app"]))
+        return shops[-1]
+
+    yield open_shop
+    for it in shops:
+        it.close()

@@ -26,7 +26,7 @@ from types import SimpleNamespace
 from typing import Any, NamedTuple, TypeVar
 
 import pytest
-from test_clients import ROOT, dev, harness, shop
+from support.cluster import ROOT, dev, harness, shop
 
 from outrigger import AppClient, AsyncAppClient, Reader, Refused, Transaction, Unavailable, Unknown
 

@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import s3_server
-from s3_server import KEY_ID, SECRET, Server
-from test_clients import harness
+from support import s3_server
+from support.cluster import harness
+from support.s3_server import KEY_ID, SECRET, Server
 
 from outrigger import AppClient
 

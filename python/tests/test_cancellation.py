@@ -4,11 +4,9 @@ import sys
 from typing import Any
 
 import pytest
-from test_workflows import DAY, Shop, shop_with
+from support.workflows import DAY, Shop
 
 from outrigger import Refused
-
-__all__ = ["shop_with"]
 
 MAILING = """
 for number in range(50):

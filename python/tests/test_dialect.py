@@ -21,7 +21,7 @@ from outrigger.sqlalchemy import engine, read_only_engine, session
 from sqlalchemy import func, select
 from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
-from test_clients import dev
+from support.cluster import dev
 
 from outrigger import App, AppClient, FloatWarning, Reader, Sandbox, SqlError, Transaction, dbapi
 

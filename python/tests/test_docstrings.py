@@ -68,7 +68,7 @@ async def example(flow: Flow, seat: int, guest: str) -> None:"""
 
 def docstrings() -> Iterator[tuple[str, str]]:
     """Reads what an editor reads: a stub, if the module has one."""
-    for file in sorted(Path(outrigger.__file__).parent.glob("_*.py")):
+    for file in sorted(Path(outrigger.__file__).parent.rglob("*.py")):
         stub = file.with_suffix(".pyi")
         for kind in ast.parse((stub if stub.exists() else file).read_text()).body:
             if isinstance(kind, ast.ClassDef) and kind.name in f"{CLASSES} {BASES}".split():

@@ -11,14 +11,12 @@ from typing import Any
 
 import pytest
 import sqlalchemy  # noqa: F401 (Only a program with it can have models.)
-from test_clients import dev
-from test_workflows import DAY, shop_with
+from support.cluster import dev
+from support.workflows import DAY
 
 from outrigger import App, FloatWarning, Sandbox, Transaction
 
-__all__ = ["shop_with"]
-
-MANUAL = (Path(__file__).resolve().parents[1] / "docs/reference/editions.md").read_text()
+MANUAL = (Path(__file__).resolve().parents[2] / "docs/reference/editions.md").read_text()
 (CONVERSION,) = re.findall(r"```sql\n(.*?)```", MANUAL, re.DOTALL)
 BILLS = "CREATE TABLE bills (total TEXT COLLATE decimal, at TEXT)"
 NOON = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)

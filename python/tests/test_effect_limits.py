@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from test_clients import STEADY, dev, harness
+from support.cluster import STEADY, dev, harness
 
 from outrigger import AppClient, Sandbox
 

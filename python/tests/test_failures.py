@@ -11,8 +11,8 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
-from outrigger._client import refusal
-from outrigger._tracebacks import Tracebacks, traceback_of
+from outrigger._base.tracebacks import Tracebacks, traceback_of
+from outrigger._functions.refusals import refusal
 
 import outrigger
 

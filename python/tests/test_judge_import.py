@@ -5,7 +5,7 @@ dump, and as CSV. The models read each value, and
 look for its row by that value; so does plain SQL, in a table that was written by hand. Needs
 `outrigger` on the path. The long form:
 
-    JUDGE_INPUTS=100000 JUDGE_SEED=7 pytest -s python/test_judge_import.py
+    JUDGE_INPUTS=100000 JUDGE_SEED=7 pytest -s python/tests/test_judge_import.py
 """
 
 import contextlib
@@ -24,12 +24,12 @@ from typing import Any, NamedTuple
 
 import pytest
 import sqlalchemy as sa
-from judge_postgres import Postgres
-from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 from outrigger.alembic import next_migration
 from outrigger.sqlalchemy import engine
 from sqlalchemy.dialects import postgresql
-from test_clients import dev
+from support.cluster import dev
+from support.judge_postgres import Postgres
+from support.judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 
 from outrigger import App, Reader, Sandbox
 

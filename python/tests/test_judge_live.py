@@ -4,7 +4,7 @@ The inputs are schemas, queries, and spellings of writes. The covering schemas g
 been dealt, and each way and form of a write has changed an answer. A seed draws more of them. Each query is watched at
 the leader and at a follower. Needs `outrigger` on the path. The long form:
 
-    JUDGE_INPUTS=5000 JUDGE_SEED=7 pytest -s python/test_judge_live.py
+    JUDGE_INPUTS=5000 JUDGE_SEED=7 pytest -s python/tests/test_judge_live.py
 """
 
 import contextlib
@@ -21,8 +21,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
-from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
-from test_clients import STEADY, dev
+from support.cluster import STEADY, dev
+from support.judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 
 INPUTS_OF_SCHEMA = 100
 MOST_COVERING_SCHEMAS = 6

@@ -12,7 +12,7 @@ A stop is needed only if a value would be lost or invented, or if the manual pro
 Needs `outrigger` on the path. An input costs much more than in the other judges, so this judge
 draws a tenth of `JUDGE_INPUTS`. The long form, with 500 drawn changes:
 
-    JUDGE_INPUTS=5000 JUDGE_SEED=7 pytest -s python/test_judge_migrations.py
+    JUDGE_INPUTS=5000 JUDGE_SEED=7 pytest -s python/tests/test_judge_migrations.py
 """
 
 import dataclasses
@@ -26,7 +26,9 @@ from typing import Any, NamedTuple
 
 import pytest
 import sqlalchemy as sa
-from drawn_models import (
+from outrigger.alembic import next_migration
+from outrigger.sqlalchemy import engine
+from support.drawn_models import (
     NUMBERS,
     PROMISED,
     STRINGS,
@@ -38,10 +40,8 @@ from drawn_models import (
     draw,
     table,
 )
-from judge_postgres import Postgres
-from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
-from outrigger.alembic import next_migration
-from outrigger.sqlalchemy import engine
+from support.judge_postgres import Postgres
+from support.judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 
 from outrigger import App, Sandbox
 

@@ -16,8 +16,8 @@ from typing import Any
 import msgspec
 import pydantic
 import pytest
-from drawn_values import ALTERNATIVES, CONTAINERS, TIMES, Drawn
-from judge_run import print_counts
+from support.drawn_values import ALTERNATIVES, CONTAINERS, TIMES, Drawn
+from support.judge_run import print_counts
 
 from outrigger import App, Effect, Flow, Refused, Sandbox, Transaction
 

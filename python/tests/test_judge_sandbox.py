@@ -3,7 +3,7 @@
 Both get each shared case, a delay in each unit, and each limit from both sides. The long form adds delays that a seed
 draws, the sizes far beyond the limits, and the very byte of each limit at which the node counts bytes of its own:
 
-    JUDGE_INPUTS=5000 JUDGE_SEED=7 pytest -s python/test_judge_sandbox.py
+    JUDGE_INPUTS=5000 JUDGE_SEED=7 pytest -s python/tests/test_judge_sandbox.py
 """
 
 import bisect
@@ -18,13 +18,12 @@ from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
 
-import judge_limits
 import pytest
-import test_cases
-from judge_limits import LIMITS, MIB, OTHER_SIZES, PARAMETERS, Limit, Probe
-from judge_node import Node, WorkFailed
-from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
-from test_cases import CASES, take
+from support import cases, judge_limits
+from support.cases import CASES, take
+from support.judge_limits import LIMITS, MIB, OTHER_SIZES, PARAMETERS, Limit, Probe
+from support.judge_node import Node, WorkFailed
+from support.judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 
 from outrigger import CommandFailed, QueryFailed, Refused, Sandbox
 
@@ -131,7 +130,7 @@ def beside_the_answer(box: Sandbox | Node) -> Any:
 
 def judge_case(verdicts: Verdicts, node: Node, name: str, steps: Steps, prefix: str = "") -> None:
     unchecked = next((text for start, (text, _) in UNCHECKED.items() if name.startswith(start)), None)
-    with Sandbox(test_cases.app) as box:
+    with Sandbox(cases.app) as box:
         for number, step in enumerate((with_own_ids(it, prefix) for it in steps), 1):
             if unchecked and unchecked in json.dumps(step):
                 break
@@ -152,7 +151,7 @@ def judge_case(verdicts: Verdicts, node: Node, name: str, steps: Steps, prefix: 
 
 @pytest.fixture(scope="module")
 def shared_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    with Node.start(tmp_path_factory.mktemp("cases"), test_cases) as node:
+    with Node.start(tmp_path_factory.mktemp("cases"), cases) as node:
         yield node
 
 
@@ -160,7 +159,7 @@ def emptied(node: Node) -> Node:
     node.caller = None
     node.clear()
     for table in "notes", "timers":
-        node.call(test_cases.write, f"DELETE FROM {table}")
+        node.call(cases.write, f"DELETE FROM {table}")
     return node
 
 
@@ -169,7 +168,7 @@ def emptied(node: Node) -> Node:
 def test_cases_end_as_on_a_node(verdicts: Verdicts, shared_node: Node, tmp_path: Path) -> None:
     for number, (name, steps) in enumerate((CASES | timer_cases()).items()):
         if any("upgrade" in step for step in steps):  # Nothing undoes a migration.
-            with Node.start(tmp_path / str(number), test_cases) as node:
+            with Node.start(tmp_path / str(number), cases) as node:
                 judge_case(verdicts, node, name, steps)
         else:
             judge_case(verdicts, emptied(shared_node), name, steps, f"case {number}/")
@@ -179,12 +178,12 @@ def test_cases_end_as_on_a_node(verdicts: Verdicts, shared_node: Node, tmp_path:
 @pytest.mark.first_python
 def test_sandbox_begins_with_an_export_and_at_a_time(verdicts: Verdicts, shared_node: Node, tmp_path: Path) -> None:
     node = emptied(shared_node)
-    node.call(test_cases.note, "exported")
+    node.call(cases.note, "exported")
     node.export(tmp_path / "export.sqlite")
     # An export has the time of the node, and no time goes back.
     start = datetime(2126, 3, 29, 1, 2, 3, 4000, timezone(timedelta(hours=-3.5)))
 
-    with Sandbox(test_cases.app, start, data=tmp_path / "export.sqlite") as box:
+    with Sandbox(cases.app, start, data=tmp_path / "export.sqlite") as box:
         insert = "INSERT INTO notes (text) VALUES ('by an operator')"
         node.write(insert)
         connection = box.connect()
@@ -195,7 +194,7 @@ def test_sandbox_begins_with_an_export_and_at_a_time(verdicts: Verdicts, shared_
 
         verdicts.compare("rows", *(json.dumps(it.sql("SELECT * FROM notes")) for it in (node, box)))
         assert box.now == start
-        assert box.call(test_cases.context)["now"] == "2126-03-29 04:32:03.004000Z"
+        assert box.call(cases.context)["now"] == "2126-03-29 04:32:03.004000Z"
     verdicts.check(least_equal=1)
 
 

@@ -5,7 +5,7 @@ covering inputs have each operator and each place, and may be refused only if th
 list them. A seed draws rows and nested expressions. The program has the edition.
 Needs `outrigger` on the path. The long form:
 
-    JUDGE_INPUTS=20000 JUDGE_SEED=7 pytest -s python/test_judge_sql.py
+    JUDGE_INPUTS=20000 JUDGE_SEED=7 pytest -s python/tests/test_judge_sql.py
 
 The databases differ on purpose in what is not drawn: the place of NULLs in an order that does not
 name it, the zeros at the end of a number, a quotient after its 16th digit, and a number that is
@@ -22,16 +22,18 @@ from decimal import Decimal
 from types import SimpleNamespace
 from typing import Any, NamedTuple
 
-import drawn_sql
 import pytest
 import sqlalchemy as sa
-from drawn_sql import METADATA, OPERATORS, ROWS, ROWS_WITH_EACH_VALUE, Drawing, Input
-from judge_postgres import Postgres
-from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
+from outrigger._orm import kinds as _kinds
+from outrigger._orm import times as _times
 from outrigger.sqlalchemy import engine, session
 from sqlalchemy.dialects import postgresql, sqlite
+from support import drawn_sql
+from support.drawn_sql import METADATA, OPERATORS, ROWS, ROWS_WITH_EACH_VALUE, Drawing, Input
+from support.judge_postgres import Postgres
+from support.judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 
-from outrigger import App, Refused, Sandbox, SqlError, Transaction, _kinds, _times
+from outrigger import App, Refused, Sandbox, SqlError, Transaction
 
 pytestmark = pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SADeprecationWarning")
 INPUTS_OF_ROWS = 200

@@ -7,7 +7,7 @@ No harmful change may pass in silence, and no change may be refused once it has 
 The covering changes are one harmful change of each kind, and one for each objection of the dry run.
 A seed draws further changes of each program, one for 100 of `JUDGE_INPUTS`. The long form:
 
-    JUDGE_INPUTS=5000 JUDGE_SEED=7 pytest -s python/test_judge_upgrades.py
+    JUDGE_INPUTS=5000 JUDGE_SEED=7 pytest -s python/tests/test_judge_upgrades.py
 """
 
 import contextlib
@@ -25,10 +25,10 @@ from types import ModuleType
 from typing import Any, NamedTuple
 
 import pytest
-from drawn_changes import Change, all_with_former_names, changes, replaced
-from judge_node import until
-from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
-from test_clients import ROOT, dev
+from support.cluster import ROOT, dev
+from support.drawn_changes import Change, all_with_former_names, changes, replaced
+from support.judge_node import until
+from support.judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 
 from outrigger import AppClient, Effect, Refused, Sandbox
 
@@ -123,7 +123,11 @@ SHOP_QUERIES = [
 ]
 PROGRAMS = {
     "shop": (ROOT / "examples/shop/shop.py", shop_day, SHOP_QUERIES),
-    "billing": (ROOT / "python/judge_billing.py", billing_day, ['accounts {"least": 0}']),
+    "billing": (
+        ROOT / "python/tests/support/judge_billing.py",
+        billing_day,
+        ['accounts {"least": 0}'],
+    ),
 }
 
 

@@ -3,7 +3,7 @@
 The covering inputs have each value, container and option of a record, and must arrive unless they are marked. A seed
 draws more types, which may be refused. It needs `outrigger` on the path. The long form:
 
-    JUDGE_INPUTS=20000 JUDGE_SEED=7 pytest -s python/test_judge_values.py
+    JUDGE_INPUTS=20000 JUDGE_SEED=7 pytest -s python/tests/test_judge_values.py
 """
 
 import contextlib
@@ -18,8 +18,8 @@ from typing import Any, NamedTuple
 import msgspec
 import pydantic
 import pytest
-from drawn_values import Draw, Input, covering
-from judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
+from support.drawn_values import Draw, Input, covering
+from support.judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 
 from outrigger import App, Refused, Sandbox
 
@@ -242,7 +242,7 @@ def verdicts(given: Input, trips: list[Trip], edition: int | None) -> list[Verdi
 
 
 def excludes(kind: Any) -> bool:
-    from outrigger._survey import Survey
+    from outrigger._values.survey import Survey
 
     return any(it.exclude for model in Survey(kind).models for it in getattr(model, "__pydantic_fields__", {}).values())
 
@@ -365,9 +365,8 @@ def test_stored_value_keeps_the_defaults_of_the_version_that_has_sent_it(record:
 @pytest.mark.filterwarnings("ignore")
 @naming_the_seed()
 def test_level_13_takes_what_level_12_took_and_keeps_the_bytes_of_what_arrived_equal() -> None:
-    from outrigger._values import Values
-
-    from outrigger import _carrier
+    from outrigger._values import carrier as _carrier
+    from outrigger._values.sql import Values
 
     inputs = [*covering(), *itertools.islice(draws(), DRAWN_INPUTS // 2)]
     for at, name, kind, value in [(at, it.name, it.kind, value) for at, it in enumerate(inputs) for value in it.values]:

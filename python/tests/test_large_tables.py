@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from test_brakes import Billing
+from support.billing import Billing
 
 pytestmark = pytest.mark.first_python
 

@@ -4,24 +4,31 @@ import ast
 import collections
 import importlib
 import importlib.metadata
+import io
 import pickle
 import re
 import runpy
 import subprocess
 import sys
+import tokenize
 import traceback
 import typing
 from pathlib import Path
 
 import pytest
-from outrigger._files import _Files
+from outrigger._base.files import _Files
 
 import outrigger
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "python/outrigger"
 LIBRARY = ROOT / "examples/python/outrigger.py"
-MOST_LINES = 720
+MOST_LINES_OF_CODE = 600
+# From the ground to the top.
+LAYERS = (
+    "_base _values _functions _workflows _client _program dbapi _sandbox _orm _dialect sqlalchemy "
+    "alembic _own_state _helper __init__"
+)
 
 
 def defined_names(file: Path) -> list[str]:
@@ -34,21 +41,61 @@ def defined_names(file: Path) -> list[str]:
     return names
 
 
-def imported_words(file: Path) -> set[str]:
-    nodes = ast.walk(ast.parse(file.read_text()))
-    statements = [ast.unparse(it) for it in nodes if isinstance(it, (ast.Import, ast.ImportFrom))]
-    return set(" ".join(statements).replace(".", " ").replace(",", " ").split())
+def imported_rooms(file: Path) -> set[str]:
+    """Returns the rooms and modules at the top of the package, also those for types or within a function."""
+    found = set()
+    for node in ast.walk(ast.parse(file.read_text())):
+        if isinstance(node, ast.ImportFrom) and node.level:
+            folder = file.parents[node.level - 1].relative_to(PACKAGE).parts
+            module = node.module.split(".") if node.module else []
+            found |= {[*folder, *module, alias.name][0] for alias in node.names}
+    return found
+
+
+def room_of(file: Path) -> str:
+    return file.relative_to(PACKAGE).parts[0].partition(".")[0]
+
+
+def lines_of_code(text: str) -> int:
+    """Comments, docstrings and empty lines do not count."""
+    lines: set[int] = set()
+    for token in tokenize.generate_tokens(io.StringIO(text).readline):
+        if token.type != tokenize.COMMENT and token.string.strip():
+            lines.update(range(token.start[0], token.end[0] + 1))
+
+    for node in ast.walk(ast.parse(text)):
+        if isinstance(node, ast.Expr) and isinstance(getattr(node.value, "value", None), str):
+            lines -= set(range(node.lineno, (node.end_lineno or 0) + 1))
+    return len(lines)
 
 
 def test_no_file_outgrows_its_limit() -> None:
-    lines = {it: len(it.read_text().splitlines()) for it in PACKAGE.rglob("*.py")}
-    assert {file: count for file, count in lines.items() if count > MOST_LINES} == {}
+    lines = {file: lines_of_code(file.read_text()) for file in PACKAGE.rglob("*.py")}
+    assert {file: count for file, count in lines.items() if count > MOST_LINES_OF_CODE} == {}
+
+
+def test_only_code_counts_towards_the_limit() -> None:
+    assert lines_of_code('"""Head.\n\nMore."""\n\n# Why.\nname = [  # What.\n    1,\n]\n') == 3
+
+
+def test_no_room_imports_from_a_higher_one() -> None:
+    height = LAYERS.split().index
+    upward = [
+        f"{file.relative_to(PACKAGE)} imports {room}"
+        for file in PACKAGE.rglob("*.py*")
+        if file.suffix != ".pyc"
+        for room in imported_rooms(file)
+        if height(room) > height(room_of(file))
+    ]
+    assert upward == []
+    assert imported_rooms(PACKAGE / "_orm/decimals.py") == {"_orm", "_values", "dbapi"}
 
 
 def test_only_the_lists_of_names_import_the_room_for_own_state() -> None:
-    importing = {it.name for it in PACKAGE.glob("*.py*") if "_own_state" in imported_words(it)}
-    assert importing == {"__init__.py", "_helper.py"}
-    assert [it for it in PACKAGE.rglob("*.py") if "_helper" in imported_words(it)] == []
+    files = list(PACKAGE.rglob("*.py"))
+    importing = {room_of(file) for file in files if "_own_state" in imported_rooms(file)}
+    assert importing == {"__init__", "_helper", "_own_state"}
+    assert [file for file in files if "_helper" in imported_rooms(file)] == []
 
 
 def test_one_file_library_is_current() -> None:
@@ -70,9 +117,16 @@ def test_package_has_all_names_of_the_one_file_library() -> None:
     assert all(getattr(helper, it) is getattr(outrigger, it) for it in public)
 
 
-def test_pickle_of_an_earlier_release_loads() -> None:
-    error = pickle.loads(b"coutrigger._helper\nRefused\n(Vsold out\ntR.")
-    assert (type(error), str(error)) == (outrigger.Refused, "sold out")
+@pytest.mark.parametrize(
+    "path", ["_helper.Refused", "_tables.NotFound", "_types.InvalidValue", "_money.FloatWarning"]
+)
+def test_pickle_of_an_earlier_release_loads(path: str) -> None:
+    module, name = path.split(".")
+    stored = f"coutrigger.{module}\n{name}\n(Vsold out\ntR.".encode()
+    # In a process that has not imported the package yet.
+    code = f"import pickle; print(repr(type(error := pickle.loads({stored!r}))), error)"
+    shown = subprocess.check_output([sys.executable, "-c", code], text=True, cwd=PACKAGE.parent)
+    assert shown == f"<class 'outrigger.{name}'> sold out\n"
 
 
 @pytest.mark.parametrize("name", sorted(set(outrigger.__all__) - {"dropped", "named", "run"}))
@@ -103,7 +157,7 @@ def test_package_does_not_take_itself_for_the_package_of_a_program() -> None:
 def test_wheel_has_every_module_and_the_tag_of_its_program(
     head: bytes, tag: str, tmp_path: Path
 ) -> None:
-    script = Path(__file__).parents[1] / "packaging/wheel.py"
+    script = Path(__file__).parents[2] / "packaging/wheel.py"
     (program := tmp_path / "program").write_bytes(head)
     subprocess.run([sys.executable, script, program, "1.0", tmp_path], check=True)
     code = "import sys; sys.path[0] = sys.argv[1]; import outrigger; print(outrigger.__file__)"

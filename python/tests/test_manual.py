@@ -1,19 +1,16 @@
 """Programs of the README and the manual work as they are printed. test_ways.py has the pages on an author's way."""
 
-import re
 import runpy
 import subprocess
 import sys
 from datetime import timedelta
 from pathlib import Path
 
+from support.pages import blocks
+
 from outrigger import Sandbox
 
-ROOT = Path(__file__).resolve().parents[1]
-
-
-def blocks(page: str, language: str) -> list[str]:
-    return re.findall(rf"```{language}\n(.*?)```", (ROOT / page).read_text(), re.DOTALL)
+ROOT = Path(__file__).resolve().parents[2]
 
 
 def test_readme_shows_its_example() -> None:

@@ -14,8 +14,8 @@ import annotated_types
 import msgspec
 import pydantic
 import pytest
-from outrigger._models import as_stored
-from outrigger._types import describe
+from outrigger._values.arguments import describe
+from outrigger._values.models import as_stored
 from pydantic import BaseModel, Field, PositiveInt, SecretStr, StringConstraints, field_validator
 
 from outrigger import (
@@ -304,7 +304,7 @@ def test_description_of_the_routes_has_the_schemas_of_models() -> None:
 
 
 def test_program_without_models_does_not_load_pydantic() -> None:
-    shop = Path(__file__).parents[1] / "examples/shop"
+    shop = Path(__file__).parents[2] / "examples/shop"
     code = "import sys, shop; shop.app._declare(); assert not {'pydantic', 'sqlalchemy'} & {*sys.modules}"
     subprocess.run([sys.executable, "-c", code], cwd=shop, check=True)
 

@@ -163,7 +163,7 @@ def test_only_the_first_attempt_of_an_effect_logs_its_stack(capsys: pytest.Captu
         raise OSError("down")
 
     for attempt in 1, 2:
-        request: Any = outrigger._app.Request(effect=b'{"id": "1-0", "name": "hook", "time_ms": 0, "data": {}}', attempt=attempt)
+        request: Any = outrigger._program.app.Request(effect=b'{"id": "1-0", "name": "hook", "time_ms": 0, "data": {}}', attempt=attempt)
         assert down._perform(request)["error"] == "OSError: down"
     assert capsys.readouterr().err.count("Traceback") == 1
 

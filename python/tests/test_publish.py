@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 
 pytestmark = pytest.mark.first_python
 
@@ -68,7 +68,7 @@ class Release:
 
         self.world.mkdir()
         python = shlex.join([sys.executable, "-I", "-S"])
-        mocks = shlex.quote(str(ROOT / "python/release_mocks.py"))
+        mocks = shlex.quote(str(ROOT / "python/tests/support/release_mocks.py"))
         write_script(root / "bin/python3", f'exec {python} "$@"')
         for tool in ("gh", "npm", "docker"):
             write_script(root / "bin" / tool, f'exec {python} {mocks} {tool} "$@"')

@@ -9,7 +9,7 @@ import pytest
 
 pytestmark = pytest.mark.first_python
 
-SCRIPT = Path(__file__).resolve().parents[1] / "scripts/checks/record.py"
+SCRIPT = Path(__file__).resolve().parents[2] / "scripts/checks/record.py"
 
 
 class Repository:

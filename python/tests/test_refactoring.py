@@ -10,8 +10,8 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 import pytest
-from outrigger._app import read_request
-from outrigger._types import describe
+from outrigger._program.app import read_request
+from outrigger._values.arguments import describe
 
 import outrigger
 from outrigger import Sandbox

@@ -20,7 +20,7 @@ import pytest
 
 import outrigger
 
-DOCS = Path(__file__).resolve().parents[1] / "docs"
+DOCS = Path(__file__).resolve().parents[2] / "docs"
 # All pages as one, in the order of the contents, because an example builds on the earlier ones.
 PAGE = "\n".join((DOCS / it).read_text() for it in re.findall(r"\(((?:reference|own-state)/python[\w-]*\.md)\)",
                                                             (DOCS / "SUMMARY.md").read_text()))

@@ -5,7 +5,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from test_brakes import NOTES, Billing
+from support.billing import NOTES, Billing
 
 pytestmark = pytest.mark.first_python
 

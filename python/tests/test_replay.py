@@ -20,7 +20,7 @@ from random import choice
 from typing import Any
 
 import pytest
-from outrigger._app import read_request
+from outrigger._program.app import read_request
 
 from outrigger import App, Effect, Flow, GivenUp, Refused, Transaction
 
@@ -320,7 +320,7 @@ def test_asyncio_is_noticed_when_the_workflow_is_the_first_to_import_it() -> Non
 
         app._declare()
         assert "asyncio" not in sys.modules
-        app._call(outrigger._app.Request(kind="workflow", name="order"), print)"""
+        app._call(outrigger._program.app.Request(kind="workflow", name="order"), print)"""
     assert b"it uses asyncio" in subprocess.run([sys.executable, "-c", code], capture_output=True, check=False).stderr
 
 

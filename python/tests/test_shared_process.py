@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from test_clients import dev, harness
+from support.cluster import dev, harness
 
 from outrigger import AppClient
 

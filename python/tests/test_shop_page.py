@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from test_clients import ROOT, dev, harness, shop
-from test_manual import blocks
+from support.cluster import ROOT, dev, harness, shop
+from support.pages import blocks
 
 from outrigger import AppClient
 

@@ -6,8 +6,10 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
+from outrigger._program import app as _app
+from outrigger._program import conversation as _conversation
 
-from outrigger import App, ConstraintFailed, Sandbox, Transaction, _app, _conversation
+from outrigger import App, ConstraintFailed, Sandbox, Transaction
 
 INSERT = "INSERT INTO t VALUES (?)"
 COUNT = "SELECT count(*) FROM t"

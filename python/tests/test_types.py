@@ -9,8 +9,10 @@ from typing import Annotated, Any, NamedTuple
 
 import msgspec
 import pytest
+from outrigger._program import app as _app
+from outrigger._values import arguments as _types
 
-from outrigger import App, Reader, Sandbox, Transaction, _app, _types
+from outrigger import App, Reader, Sandbox, Transaction
 
 app = App("test", {"t": "CREATE TABLE t (v)"}, times="sqlite")
 Read = Callable[[Any, str], Any]

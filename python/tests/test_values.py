@@ -14,10 +14,10 @@ from uuid import UUID, uuid4
 import msgspec
 import pydantic
 import pytest
-from drawn_values import BERLIN, Color
-from outrigger._app import Request
-from outrigger._flow import Journal
+from outrigger._functions.flow import Journal
+from outrigger._program.app import Request
 from pydantic import BaseModel, Field, SecretStr
+from support.drawn_values import BERLIN, Color
 
 from outrigger import App, Effect, Flow, InvalidArguments, Refused, Sandbox, Transaction
 
@@ -95,7 +95,7 @@ def stored(edition: Any, kind: Any, value: Any, level: int = 13) -> str:
 
 @EDITIONS
 def test_example_of_the_manual_gets_its_password_and_its_hour(edition: Any) -> None:
-    page = (Path(__file__).parents[1] / "docs/write/values.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/write/values.md").read_text()
     code, _ = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
     names: dict[str, Any] = {**globals(), "app": app_of(edition)}
     exec(code, names)  # noqa: S102

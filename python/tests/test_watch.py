@@ -14,8 +14,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from outrigger._events import Event, Events, Response
-from test_clients import ROOT, dev, harness, shop
+from outrigger._client import watch as _watch
+from outrigger._client.events import Event, Events, Response
+from support.cluster import ROOT, dev, harness, shop
 
 from outrigger import (
     AppClient,
@@ -25,7 +26,6 @@ from outrigger import (
     Reader,
     Refused,
     Unknown,
-    _watch,
 )
 
 PATIENCE_S = 60

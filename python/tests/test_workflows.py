@@ -1,28 +1,20 @@
 """Workflows on the node's real code. Needs `outrigger` on the path."""
 
-from collections.abc import Iterator
-from dataclasses import dataclass
-from datetime import datetime, timedelta
-from decimal import Decimal
-from textwrap import indent
+from datetime import timedelta
 from typing import Any
 
 import msgspec
 import pytest
+from support.workflows import DAY, Shop, SoldOut, version
 
-import outrigger
 from outrigger import (
-    App,
     Cancelled,
-    Effect,
     GivenUp,
     NotFound,
     NoWorkflow,
     Refused,
-    Sandbox,
     TimedOut,
     TooManyMessages,
-    Transaction,
     Workflow,
     WorkflowExists,
 )
@@ -67,102 +59,7 @@ CHANGE = """if flow.changed("fraud-check"):
     await flow.effect(check_fraud, order)
 await flow.effect(charge, order)
 """
-MIGRATIONS = {"1": "CREATE TABLE done (what TEXT); CREATE TABLE orders (id INTEGER PRIMARY KEY, item TEXT)"}
-DAY = timedelta(days=1)
 LATER = "await flow.sleep(DAY)"
-
-
-@dataclass
-class Shipped:
-    parcel: int = 0
-
-
-class Priced(msgspec.Struct):
-    price: Decimal
-    at: datetime
-
-
-class SoldOut(Refused):
-    pass
-
-
-def note(tx: Transaction, what: str) -> int:
-    return tx.one(int, "INSERT INTO done VALUES (?) RETURNING rowid", what)
-
-
-def reserve(tx: Transaction, order: int) -> None:
-    note(tx, "reserve")
-    if order == 0:
-        raise SoldOut("no tea")
-
-
-def release(tx: Transaction, order: int) -> None:
-    note(tx, "release")
-
-
-def charge(effect: Effect, order: int) -> str:
-    raise AssertionError
-
-
-async def refund(effect: Effect, order: int) -> None: ...
-def check_fraud(effect: Effect, order: int) -> None: ...
-def ask_for_review(effect: Effect, order: int) -> None: ...
-
-
-def version(body: str, more: str = "", decorator: str = "@app.workflow", edition: Any = None) -> Any:
-    """Returns the names of a program whose workflow `checkout` has this body."""
-    app = App("shop", MIGRATIONS, times="sqlite", edition=edition)
-    names: dict[str, Any] = {**vars(outrigger), **globals(), "app": app}
-    if "def reserve" not in more:
-        app.command(reserve)
-    for timer in note, release:
-        app.timer(timer)
-    for effect in charge, refund, check_fraud, ask_for_review:
-        app.effect(tries=3)(effect)
-    workflow = f"{decorator}\nasync def checkout(flow: Flow, order: int):\n{indent(body, '    ')}\n" if body else ""
-    exec(f"""{workflow}{more}
-@app.command
-def do(tx: Transaction, code: str):
-    return eval(code)""", names)  # noqa: S102
-    return names
-
-
-class Shop(Sandbox):
-    def do(self, code: str) -> Any:
-        return self.call(self._app._functions["do"][1], code)
-
-    def start(self, order: int = 7) -> "Shop":
-        self.do(f"tx.start(checkout, {order}, id='w')")
-        return self
-
-    def change(self, body: str, more: str = "", edition: int | None = None) -> None:
-        self.upgrade(version(body, more, edition=edition)["app"])
-
-    @property
-    def done(self) -> list[str]:
-        return [it for (it,) in self.sql("SELECT what FROM done")]
-
-    @property
-    def waiting(self) -> list[str]:
-        return [it.name for it in self.effects]
-
-    @property
-    def end(self) -> tuple[str, Any] | None:
-        found = self.workflow("w")
-        return found and (found.state, found.result)
-
-
-@pytest.fixture
-def shop_with() -> Iterator[Any]:
-    shops: list[Shop] = []
-
-    def open_shop(*program: str, edition: int | None = None) -> Shop:
-        shops.append(Shop(version(*program, edition=edition)["app"]))
-        return shops[-1]
-
-    yield open_shop
-    for it in shops:
-        it.close()
 
 
 def test_workflow_takes_its_steps_and_keeps_its_result() -> None:

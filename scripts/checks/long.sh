@@ -68,7 +68,7 @@ long_old_releases() {
 long_judges() {
   local -x PATH=$PATH JUDGE_INPUTS=${JUDGE_INPUTS:-5000} JUDGE_SEED=$seed
   lacks node "judge of values in TypeScript" || PATH=$(realpath "$bin"):$PATH node --test --test-reporter=spec typescript/test/judge.test.js || return 1
-  python_tests -s python/test_judge_*.py
+  python_tests -s python/tests/test_judge_*.py
 }
 
 long_oldest_python() {
@@ -153,7 +153,7 @@ long_bucket() {
   local server
   program_from_conda minio minio-server
   for server in weed minio; do
-    S3_SERVER=$server BUCKET_KILLS=20 BUCKET_MIB=200 python_tests python/test_bucket.py || return 1
+    S3_SERVER=$server BUCKET_KILLS=20 BUCKET_MIB=200 python_tests python/tests/test_bucket.py || return 1
   done
   counted "SeaweedFS and MinIO, each with 20 killed leaders and 200 MiB"
 }

@@ -2,7 +2,7 @@
 """Writes examples/python/outrigger.py, the library in one file, from the modules of the package.
 
 It joins the modules without their docstrings and imports, below one block of imports.
-python/test_layout.py fails if the file is out of date.
+python/tests/test_layout.py fails if the file is out of date.
 """
 
 import ast
@@ -11,13 +11,18 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 LIBRARY = ROOT / "examples/python/outrigger.py"
 SECTIONS = {
-    "Errors": ["_errors"],
-    "The replicated program": ["_own_state/machine", "_effect", "_own_state/program", "_process"],
+    "Errors": ["_base/errors"],
+    "The replicated program": [
+        "_own_state/machine",
+        "_base/effect",
+        "_own_state/program",
+        "_base/process",
+    ],
     "Timers and effects": ["_own_state/agenda"],
     "Tests of a program": ["_own_state/simulation"],
-    "The files of the program": ["_files"],
+    "The files of the program": ["_base/files"],
     "Saving the state": ["_own_state/saving", "_own_state/values"],
-    "The client": ["_http"],
+    "The client": ["_client/http"],
 }
 HEAD = '''\
 """Replicate a Python program with Outrigger. Copy this file beside your program.

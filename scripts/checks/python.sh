@@ -55,7 +55,7 @@ lint() {
   "${mypy[@]}" --strict scripts/etcd_copy.py scripts/{bench,checks,scenarios}/*.py
   # The modules of the one-file library have few annotations, and stubs for their users. Those few are checked here.
   "${mypy[@]}" --disable-error-code var-annotated --disable-error-code has-type examples/python/outrigger.py
-  MYPYPATH=python "${mypy[@]}" --strict --exclude '_own_state/.*\.py$' python/outrigger python/{conftest,judge_billing,test_docstrings,test_layout}.py \
+  MYPYPATH=python:python/tests "${mypy[@]}" --strict --exclude '_own_state/.*\.py$' python/outrigger python/tests/{conftest,support/judge_billing,test_docstrings,test_layout}.py \
     outrigger/src/nodes/init/python examples/{shop,invoices,seats.py,backfill.py}
 }
 

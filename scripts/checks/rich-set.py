@@ -271,8 +271,8 @@ def archive_orders(node: Node, folder: str, variables: dict[str, str]) -> dict[s
 
 def record_bucket(node: Node, out: Path) -> dict[str, int]:
     """Copies the encrypted files of a bucket to `out/bucket`. Returns the entry of each order."""
-    sys.path.insert(0, str(ROOT / "python"))
-    s3_server: Any = importlib.import_module("s3_server")
+    sys.path[:0] = [str(ROOT / "python"), str(ROOT / "python/tests")]
+    s3_server: Any = importlib.import_module("support.s3_server")
     key = out / "archive.key"
     subprocess.check_call([node.outrigger, "new-key", "--archive", key])
 

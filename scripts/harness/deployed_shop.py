@@ -17,9 +17,9 @@ from .hosts import Host, Network
 from .project import Project
 from .run import REPOSITORY, Run, Server, fail, until
 
-sys.path.insert(0, str(REPOSITORY / "python"))
+sys.path[:0] = [str(REPOSITORY / "python"), str(REPOSITORY / "python/tests")]
 outrigger: Any = importlib.import_module("outrigger")
-s3_server: Any = importlib.import_module("s3_server")
+s3_server: Any = importlib.import_module("support.s3_server")
 
 ADDITIONS = """
 import os, rates

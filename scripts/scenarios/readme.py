@@ -2,7 +2,7 @@
 """Types the lines of README.md into a shell, in a copy of this repository, as a new user does.
 
 Each line must succeed, and its comment is its answer: the last line of its output, perhaps followed by
-a colon and a remark. Only the lines in NOT_RUN are left out. python/test_manual.py compares the block
+a colon and a remark. Only the lines in NOT_RUN are left out. python/tests/test_manual.py compares the block
 of Python with the example that these lines run.
 
 A wheel of --outrigger stands in for the build of `pip install .`. Needs curl, the Python package msgspec,

@@ -27,8 +27,8 @@ from harness.node import Node
 from harness.run import REPOSITORY, Run, begin, count, fail, skip, until
 from shop import Caller, faults
 
-sys.path.insert(0, str(REPOSITORY / "python"))
-s3_server: Any = importlib.import_module("s3_server")
+sys.path[:0] = [str(REPOSITORY / "python"), str(REPOSITORY / "python/tests")]
+s3_server: Any = importlib.import_module("support.s3_server")
 
 ARCHIVE = "s3://backups/shop"
 STOCK = 1_000_000

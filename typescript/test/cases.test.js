@@ -1,4 +1,4 @@
-// Runs cases.json. python/test_cases.py does the same for the Python package, and describes the steps.
+// Runs cases.json. python/tests/test_cases.py does the same for the Python package, and describes the steps.
 
 const assert = require('node:assert/strict');
 const { readFileSync } = require('node:fs');

@@ -1,4 +1,4 @@
-// The program of cases.json. python/test_cases.py has its twin.
+// The program of cases.json. python/tests/test_cases.py has its twin.
 
 const { App, ConstraintFailed, Refused, TimedOut, fromJson, toDate } = require('outrigger');
 

@@ -14,7 +14,7 @@ import warnings
 from collections.abc import Iterator
 from typing import Any
 
-from ._errors import Refused
+from .errors import Refused
 
 _SAMPLE_BYTES = 1 << 17  # Of a larger file, the digest covers this much at each end, and its size.
 # Installers load these at the start of Python. They differ between machines, and have no rules.

@@ -11,7 +11,7 @@ import sys
 import warnings
 from typing import Any
 
-from ._files import _own_modules
+from .files import _own_modules
 
 
 def _take_over_process() -> tuple[int, int]:

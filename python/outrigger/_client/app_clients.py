@@ -6,67 +6,18 @@ import copy
 from collections.abc import AsyncGenerator, Callable, Generator, Iterable
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
-import msgspec
-
-from ._errors import Refused, Unavailable
-from ._http import Client
-from ._names import code_name
-from ._tables import (
-    Cancelled,
-    CommandFailed,
-    ConstraintFailed,
-    GivenUp,
-    Reader,
-    TimedOut,
-    Transaction,
-)
-from ._types import InvalidValue, describe, encode
+from .._base.errors import Refused
+from .._functions.refusals import refusal
+from .._functions.transaction import Reader, Transaction
+from .._values.arguments import describe, encode
+from .http import Client
 
 if TYPE_CHECKING:
-    from ._async_link import AsyncLink
+    from .async_link import AsyncLink
 
 T = TypeVar("T")
 P = ParamSpec("P")
 C = TypeVar("C", bound="Caller")
-
-
-def kind_of(refusal: Refused) -> str:
-    """Clients need not know the classes of the DB-API."""
-    if type(refusal).__module__ == f"{__package__}.dbapi":
-        return (ConstraintFailed if isinstance(refusal, ConstraintFailed) else InvalidValue).__name__
-    return type(refusal).__name__
-
-
-def refusal(reason: str, scope: dict[str, Any]) -> Refused:
-    """Returns a refusal as the class that the program has raised, if this process has that."""
-    try:
-        found = msgspec.json.decode(reason, type=dict[str, str])
-        name, detail = found["error"], found["detail"]
-    except (msgspec.DecodeError, KeyError):  # It comes from the cluster.
-        if reason.startswith(("no room for writes: ", "paused: ")):
-            return Unavailable(reason)
-        return (CommandFailed if reason.startswith("not applied: ") else Refused)(reason)
-    return named_refusal(name, detail, scope)
-
-
-def refusal_class(name: str, scope: dict[str, Any]) -> Any:
-    """Of several classes with this name, it prefers the class in `scope`."""
-    kinds = [Refused]
-    for kind in kinds:  # The list grows meanwhile.
-        kinds += kind.__subclasses__()
-    named = [kind for kind in kinds
-             if kind.__name__ == name and kind not in (Unavailable, CommandFailed)]
-    named.sort(key=lambda it: it in (Cancelled, GivenUp, TimedOut))  # A program can have had these names first.
-    own = [it for it in named if scope.get(code_name(it)) is it]
-    return (*own, *named, Refused)[0]
-
-
-def named_refusal(name: str, detail: str, scope: dict[str, Any]) -> Refused:
-    own = refusal_class(name, scope)
-    if own.__str__ is not Exception.__str__:  # It may read attributes, which have not travelled.
-        own = type(name, (own,), {"__str__": Exception.__str__})
-    error: Refused = Exception.__new__(own, detail)  # Its `__init__` can have other parameters.
-    return error
 
 
 class Caller:
@@ -172,7 +123,7 @@ class AppClient(_Remote):
                 break  # The seat is free.
         ```
         """
-        from ._watch import Watch, follow  # Slows down the start.
+        from .watch import Watch, follow  # Slows down the start.
 
         it = describe(query)
         return follow(Watch(self._client._link(), self._client._timeout, it, it.write_args(args, kwargs, "deterministic")))
@@ -218,7 +169,7 @@ class AsyncAppClient(_Remote):
                 break  # The seat is free.
         ```
         """
-        from ._watch import Watch, follow_async
+        from .watch import Watch, follow_async
 
         it = describe(query)
         return follow_async(Watch(self._link(), self._client._timeout, it, it.write_args(args, kwargs, "deterministic")))
@@ -233,7 +184,7 @@ class AsyncAppClient(_Remote):
         self._link().close()
 
     def _link(self) -> AsyncLink:
-        from ._async_link import link_of  # asyncio slows down the start.
+        from .async_link import link_of  # asyncio slows down the start.
 
         return link_of(self._client)
 

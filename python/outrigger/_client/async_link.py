@@ -18,9 +18,9 @@ import warnings
 import weakref
 from dataclasses import dataclass
 
-from ._connection import Connection, request_to, until
-from ._errors import Committed, Refused, Unavailable, Unknown
-from ._http import (  # type: ignore[attr-defined]
+from .._base.errors import Committed, Refused, Unavailable, Unknown
+from .connection import Connection, request_to, until
+from .http import (  # type: ignore[attr-defined]
     _MANY_CLIENTS,
     _MAX_BODY_BYTES,
     _MAX_REQUESTS,

@@ -18,8 +18,8 @@ import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from ._events import Response
-from ._http import _Node
+from .events import Response
+from .http import _Node
 
 # pyright: reportPrivateUsage=false
 

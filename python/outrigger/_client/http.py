@@ -20,7 +20,7 @@ import warnings
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from ._errors import Committed, Refused, Unavailable, Unknown
+from .._base.errors import Committed, Refused, Unavailable, Unknown
 
 
 class Answer(NamedTuple):

@@ -19,13 +19,13 @@ from urllib.parse import quote
 
 import msgspec
 
-from ._async_link import AsyncLink
-from ._client import named_refusal
-from ._connection import CONNECT_SECONDS, READ_BYTES, address_of, connect, request_to
-from ._errors import Refused, Unknown
-from ._events import Event, Events, Response
-from ._http import _MAX_BODY_BYTES, _TRY_AGAIN, _Link
-from ._types import Function
+from .._base.errors import Refused, Unknown
+from .._functions.refusals import named_refusal
+from .._values.arguments import Function
+from .async_link import AsyncLink
+from .connection import CONNECT_SECONDS, READ_BYTES, address_of, connect, request_to
+from .events import Event, Events, Response
+from .http import _MAX_BODY_BYTES, _TRY_AGAIN, _Link
 
 # pyright: reportPrivateUsage=false
 

@@ -9,9 +9,9 @@ from typing import Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, over
 
 import msgspec
 
-from ._effect import Effect
-from ._errors import Refused
-from ._tables import EPOCH, MILLISECOND, Transaction
+from .._base.effect import Effect
+from .._base.errors import Refused
+from .transaction import EPOCH, MILLISECOND, Transaction
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)

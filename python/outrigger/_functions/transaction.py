@@ -13,21 +13,21 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol
 
 import msgspec
 
-from . import _carrier
-from ._asks import Asks
-from ._effect import Effect
-from ._errors import Refused
-from ._keys import with_key
-from ._messages import message_name, write_message
-from ._money import check_values
-from ._parameters import by_position, is_record, places
-from ._types import InvalidValue, describe, encode
-from ._values import Values, rows_from_sql
+from .._base.effect import Effect
+from .._base.errors import Refused
+from .._values import carrier
+from .._values.arguments import InvalidValue, describe, encode
+from .._values.keys import with_key
+from .._values.messages import message_name, write_message
+from .._values.money import check_values
+from .._values.parameters import by_position, is_record, places
+from .._values.sql import Values, rows_from_sql
+from .asks import Asks
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ._flow import Flow
+    from .flow import Flow
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -233,7 +233,7 @@ class Reader:
         ```
         """
         found = self._answer({"workflow": _workflow_id(id)})["value"]
-        return msgspec.convert(found and {**found, "result": _carrier.as_shown(found["result"])}, Workflow | None)
+        return msgspec.convert(found and {**found, "result": carrier.as_shown(found["result"])}, Workflow | None)
 
     def _rows(self, statement: str, values: Any) -> tuple[list[str], list[tuple[Any, ...]]]:
         answer = self._execute(statement, values)
@@ -464,7 +464,7 @@ class Transaction(Reader):
             decorator = "workflow" if kind == "start" else kind
             raise TypeError(f"{getattr(function, '__name__', function)} needs @app.{decorator}")
         it = describe(function, 1, self._values.is_checked)
-        json = _carrier.write_args(it, args, kwargs, self._values, outcome_of(plan, self._plans))
+        json = carrier.write_args(it, args, kwargs, self._values, outcome_of(plan, self._plans))
         return str(self._request({**with_key(plan, it, json, self._values), **more, "args": msgspec.Raw(json)})["value"])
 
 

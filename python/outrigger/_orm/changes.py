@@ -9,9 +9,9 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable, Mapping
 
-from ._conversions import kind_of, members
-from ._declared import Declared, is_same_type, with_stored_default
-from ._definitions import Clause, Column, Index, Table
+from .conversions import kind_of, members
+from .declared import Declared, is_same_type, with_stored_default
+from .definitions import Clause, Column, Index, Table
 
 # The node warns of these types, so a rebuilt table gets those of its model.
 _FOREIGN_TYPES = ("NUMERIC", "DECIMAL", "MONEY", "UUID", "JSONB")

@@ -1,7 +1,7 @@
 """Compiles statements so that they give what PostgreSQL gives, and refuses what it cannot.
 
-`_kinds` says what each expression is. `_decimals`, `_times`, `_texts` and `_json` say what to compile
-in its place, and `_unlisted` refuses what is wrong for several of these kinds.
+`kinds` says what each expression is. `decimals`, `times`, `texts` and `json` say what to compile
+in its place, and `unlisted` refuses what is wrong for several of these kinds.
 """
 
 from __future__ import annotations
@@ -16,9 +16,10 @@ from sqlalchemy import select, types, util
 from sqlalchemy.dialects.sqlite.base import SQLiteCompiler
 from sqlalchemy.sql import elements, operators, selectable
 
-from . import _json, _texts
-from ._decimals import Decimals, collated, decimal, has_collation, rounding
-from ._kinds import (
+from . import json as _json
+from . import texts
+from .decimals import Decimals, collated, decimal, has_collation, rounding
+from .kinds import (
     BETWEEN,
     DATED,
     TEMPORAL,
@@ -36,8 +37,8 @@ from ._kinds import (
     others,
     selects,
 )
-from ._times import Times, name_of, padded
-from ._unlisted import check_operator, check_order, check_texts
+from .times import Times, name_of, padded
+from .unlisted import check_operator, check_order, check_texts
 
 # mypy: disable-error-code="no-untyped-call, no-any-return"
 
@@ -177,12 +178,12 @@ class Compiler(SQLiteCompiler):
 
     def visit_like_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
         if self.kinds.has_edition:
-            return self.process(_texts.like(binary, "GLOB"), **kw)
+            return self.process(texts.like(binary, "GLOB"), **kw)
         return super().visit_like_op_binary(binary, operator, **kw)
 
     def visit_not_like_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
         if self.kinds.has_edition:
-            return self.process(_texts.like(binary, "NOT GLOB"), **kw)
+            return self.process(texts.like(binary, "NOT GLOB"), **kw)
         return super().visit_not_like_op_binary(binary, operator, **kw)
 
     def visit_ilike_case_insensitive_operand(self, element: Any, **kw: Any) -> str:

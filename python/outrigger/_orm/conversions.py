@@ -11,7 +11,7 @@ import json
 import re
 from typing import NamedTuple
 
-from ._definitions import Column
+from .definitions import Column
 
 OWN_TYPE = "own type"  # The comment of a type whose stored values only the program understands.
 TRUE, FALSE = ("true", "t", "yes", "y", "on", "1"), ("false", "f", "no", "n", "off", "0")

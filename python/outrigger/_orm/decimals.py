@@ -15,8 +15,9 @@ from typing import Any
 from sqlalchemy import types
 from sqlalchemy.sql import elements
 
-from . import dbapi
-from ._kinds import (
+from .. import dbapi
+from .._values.parameters import tokens
+from .kinds import (
     CHOICES,
     EXACT_WITH_EDITION,
     SIGNS,
@@ -32,7 +33,6 @@ from ._kinds import (
     others,
     with_sides,
 )
-from ._parameters import tokens
 
 _FUNCTIONS = {"+": "decimal_add", "-": "decimal_sub", "*": "decimal_mul", "/": "decimal_div"}
 # These functions take the text of a decimal as it is.

@@ -14,10 +14,10 @@ import sqlalchemy as sa
 from sqlalchemy.dialects import sqlite
 from sqlalchemy.schema import CreateIndex, CreateTable
 
-from ._conversions import FALSE, OWN_TYPE, TRUE, kind_of, literal
-from ._decimals import Decimals, rounding
-from ._definitions import Clause, Column, Expression, Index, Table, clause
-from ._kinds import Kind, Kinds
+from .conversions import FALSE, OWN_TYPE, TRUE, kind_of, literal
+from .decimals import Decimals, rounding
+from .definitions import Clause, Column, Expression, Index, Table, clause
+from .kinds import Kind, Kinds
 
 # SQLite would turn some texts in such a column into numbers, so the node warns of these names.
 _BETTER_TYPES = {"UUID": "CHAR(32)", "JSONB": "JSON"}

@@ -7,8 +7,8 @@ from typing import Any
 from sqlalchemy import types
 from sqlalchemy.sql import operators
 
-from ._decimals import Decimals
-from ._kinds import Kind, Kinds, Sql, with_sides
+from .decimals import Decimals
+from .kinds import Kind, Kinds, Sql, with_sides
 
 _INDEXING = (operators.json_getitem_op, operators.json_path_getitem_op)
 # As in PostgreSQL, the text "10" is a number, too, and the text "ten" is an error.

@@ -15,7 +15,7 @@ from sqlalchemy import types
 from sqlalchemy.dialects import sqlite
 from sqlalchemy.sql import elements, functions, operators, selectable
 
-from ._money import strictness, warn
+from .._values.money import strictness, warn
 
 # mypy: disable-error-code="no-untyped-call"
 

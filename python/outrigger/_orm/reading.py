@@ -6,13 +6,13 @@ from typing import Any
 
 import msgspec
 
-from . import dbapi
-from ._client import Caller
-from ._errors import Committed, Refused, Unknown
-from ._parameters import tokens
-from ._tables import Reader
-from ._types import encode
-from ._values import Values
+from .. import dbapi
+from .._base.errors import Committed, Refused, Unknown
+from .._client.app_clients import Caller
+from .._functions.transaction import Reader
+from .._values.arguments import encode
+from .._values.parameters import tokens
+from .._values.sql import Values
 
 # pyright: reportPrivateUsage=false
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import dataclasses
 import re
 
-from ._changes import Change
-from ._conversions import convert, literal
-from ._definitions import Table, names_in
+from .changes import Change
+from .conversions import convert, literal
+from .definitions import Table, names_in
 
 _STOPS = """\
 CREATE TEMP TABLE _stops (reason TEXT);

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from ._conversions import literal
-from ._kinds import Sql
+from .conversions import literal
+from .kinds import Sql
 
 _LITERALS = {"[": "[[]", "*": "[*]", "?": "[?]"}
 _WILDCARDS = {"%": "*", "_": "?"}

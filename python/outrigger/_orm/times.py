@@ -17,9 +17,9 @@ from sqlalchemy import types
 from sqlalchemy.dialects import sqlite
 from sqlalchemy.sql import elements, operators
 
-from . import dbapi
-from ._decimals import decimal
-from ._kinds import (
+from .. import dbapi
+from .decimals import decimal
+from .kinds import (
     CHOICES,
     DATED,
     FRACTIONAL_FIELDS,

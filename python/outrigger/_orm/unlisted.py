@@ -10,9 +10,9 @@ from typing import Any
 from sqlalchemy import types
 from sqlalchemy.sql import elements, operators
 
-from ._conversions import FALSE, TRUE
-from ._kinds import SIGNS, TEMPORAL, TIMES, Kind, Kinds
-from ._times import name_of
+from .conversions import FALSE, TRUE
+from .kinds import SIGNS, TEMPORAL, TIMES, Kind, Kinds
+from .times import name_of
 
 _DAY = r"\d{4}-\d\d-\d\d"
 _TIME = rf"{_DAY} \d\d:\d\d:\d\d(\.\d{{1,6}})?"

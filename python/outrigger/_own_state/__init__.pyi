@@ -2,7 +2,7 @@ import random as _random
 from contextlib import AbstractContextManager
 from typing import Any, AnyStr
 
-from .._effect import Effect
+from .._base.effect import Effect
 
 class Machine:
     state: Any

@@ -9,7 +9,7 @@ import random
 import warnings
 from typing import TYPE_CHECKING, Any
 
-from .._errors import Refused
+from .._base.errors import Refused
 from .values import _check_json, _from_text, _is_json, _to_table, _to_text
 
 if TYPE_CHECKING:

@@ -16,10 +16,10 @@ import traceback
 from collections.abc import AsyncGenerator, Coroutine, Generator
 from typing import Any
 
-from .._effect import Effect
-from .._errors import Refused, Unavailable
-from .._files import _Files
-from .._process import _event_loop, _take_over_process
+from .._base.effect import Effect
+from .._base.errors import Refused, Unavailable
+from .._base.files import _Files
+from .._base.process import _event_loop, _take_over_process
 from .agenda import (
     _CAREFUL_RUNS,
     _FAILURES_PER_ENTRY,

@@ -8,9 +8,9 @@ import os
 import tempfile
 from typing import Any
 
-from .._effect import Effect
-from .._errors import Refused
-from .._http import _to_bytes
+from .._base.effect import Effect
+from .._base.errors import Refused
+from .._client.http import _to_bytes
 from .machine import DurableMachine, Machine, _duration_ms
 from .program import _Program
 from .values import _for_protocol

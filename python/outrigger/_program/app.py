@@ -15,9 +15,29 @@ from typing import IO, Any, Literal, TypeVar, get_args, overload
 
 import msgspec
 
-from . import _bytecode, _carrier, _money
-from ._asks import Asks
-from ._conversation import (
+from .._base.errors import Refused
+from .._base.files import _Files
+from .._base.process import _event_loop, _take_over_process
+from .._base.tracebacks import traceback_of
+from .._functions.asks import Asks
+from .._functions.flow import Journal
+from .._functions.transaction import (
+    MILLISECOND,
+    InvalidArguments,
+    Outcome,
+    Reader,
+    Transaction,
+)
+from .._values import carrier, money
+from .._values.arguments import Function, describe, short_text
+from .._values.keys import check_key
+from .._values.models import REFERENCE
+from .._values.money import FloatWarning
+from .._values.names import Dropped, code_name, rename, rename_in_schemas
+from .._values.sql import Times, Values, values_with
+from .._workflows import bytecode
+from .._workflows.replay import wake
+from .conversation import (
     LEVEL_OF_EDITIONS,
     LEVEL_OF_RESULTS,
     Conversation,
@@ -28,26 +48,7 @@ from ._conversation import (
     send,
     tracebacks,
 )
-from ._effects import Attempt, ManyEffects, RunningEffect, failure, limits, success
-from ._errors import Refused
-from ._files import _Files
-from ._flow import Journal
-from ._keys import check_key
-from ._models import REFERENCE
-from ._money import FloatWarning
-from ._names import Dropped, code_name, rename, rename_in_schemas
-from ._process import _event_loop, _take_over_process
-from ._replay import wake
-from ._tables import (
-    MILLISECOND,
-    InvalidArguments,
-    Outcome,
-    Reader,
-    Transaction,
-)
-from ._tracebacks import traceback_of
-from ._types import Function, describe, short_text
-from ._values import Times, Values, values_with
+from .effects import Attempt, ManyEffects, RunningEffect, failure, limits, success
 
 # pyright: reportPrivateUsage=false
 
@@ -355,13 +356,13 @@ class App:
             tables["effects"] = self._limits
         for name, fields in self._workflows.items():
             function = self._functions[name][1]
-            tables.setdefault("workflows", {})[name] = {**fields, "changes": _bytecode.changes(function)}
-            tables["flaws"] += _bytecode.flaws(function)
+            tables.setdefault("workflows", {})[name] = {**fields, "changes": bytecode.changes(function)}
+            tables["flaws"] += bytecode.flaws(function)
         return tables
 
     def _run(self, request: Request, requests: IO[bytes], answers: IO[bytes], report: Report) -> None:
         run = Conversation(request, requests, answers, report)
-        with _money.strictness(bool(self._edition)):
+        with money.strictness(bool(self._edition)):
             run.finish(lambda: self._call(request, run.asks, run.note_time))
 
     def _call(self, request: Request, ask: Asks | Callable[[dict[str, Any]], Any],
@@ -383,7 +384,7 @@ class App:
         function, values = it.function, self._rules(request.level, not request.without_edition, is_exact, is_checked)
         try:
             args = (it.keywords(it.read_args(request.args, kind == "query")) if kind in ("command", "query")
-                    else _carrier.read_keywords(it, request.args, values.is_strict, kind != "outcome"))
+                    else carrier.read_keywords(it, request.args, values.is_strict, kind != "outcome"))
         except (msgspec.ValidationError, Refused, Dropped) as error:
             if isinstance(error, Refused) and kind != "step":
                 raise
@@ -396,13 +397,13 @@ class App:
         tx = Transaction(ask, request.time_ms, request.index, seed, self._plans, request.caller,
                          values)
         if kind == "step":
-            return tx._run(lambda: function(tx, **args), lambda result: _carrier.write_result(it, result, values))
+            return tx._run(lambda: function(tx, **args), lambda result: carrier.write_result(it, result, values))
         if kind != "outcome":
             return tx._run(lambda: function(tx, **args), lambda result: it.write_result(result, is_exact))
         text, failure = request.outcome.get("result"), request.outcome.get("error")
         if text == "":  # Only the trial of an upgrade sends that. It cannot know a value of the type.
             text, failure = None, "the effect has no result"
-        result = None if text is None else _carrier.read_result(describe(self._effects[name]), text.encode(), values.is_strict)
+        result = None if text is None else carrier.read_result(describe(self._effects[name]), text.encode(), values.is_strict)
         return tx._run(lambda: function(tx, Outcome(request.work, result, failure), **args), lambda _: b"null")
 
     def _rules(self, level: int, may_refuse: bool = True, is_exact: bool = True, is_checked: bool = True) -> Values:
@@ -423,7 +424,7 @@ class App:
         try:
             it = self._describe(request.kind, request.name)
             # The node also asks before each effect, and without the edition such an effect has always run.
-            _carrier.read_keywords(it, request.args, bool(self._edition or request.proof), request.kind != "outcome")
+            carrier.read_keywords(it, request.args, bool(self._edition or request.proof), request.kind != "outcome")
         except Exception as error:  # noqa: BLE001 (The class of an argument can raise anything.)
             return {"error": short_text(f"{it.name}: {error}" if it else str(error))}
         return {}
@@ -432,7 +433,7 @@ class App:
         effect = RunningEffect(request, self._rules(request.level, not request.without_edition))
         try:
             it = self._describe("effect", effect.name)
-            result = it.function(effect, **_carrier.read_keywords(it, effect.stored_args, False))
+            result = it.function(effect, **carrier.read_keywords(it, effect.stored_args, False))
             if inspect.iscoroutine(result):
                 result = _event_loop.run(result)
         except Exception as error:  # noqa: BLE001 (It reports whatever the program raises.)
@@ -446,7 +447,7 @@ class App:
         effect, it = RunningEffect(request, self._rules(request.level, not request.without_edition)), None
         try:
             it = self._describe("effect", effect.name)
-            args = _carrier.read_keywords(it, effect.stored_args, effect.rules.is_strict)
+            args = carrier.read_keywords(it, effect.stored_args, effect.rules.is_strict)
         except Exception as error:  # noqa: BLE001 (The class of an argument can raise anything.)
             answer({"error": short_text(f"{it.name}: {error}" if it else str(error)), "kind": "unfit",
                     "traceback": traceback_of(error)})

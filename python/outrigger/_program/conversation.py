@@ -9,15 +9,15 @@ from typing import IO, Any
 
 import msgspec
 
-from ._asks import Asks
-from ._attributes import write_attributes
-from ._client import kind_of
-from ._errors import Refused
-from ._flow import Journal, Proof
-from ._money import untold
-from ._tables import NotFound
-from ._tracebacks import Tracebacks, traceback_of
-from ._types import encode, short_text
+from .._base.errors import Refused
+from .._base.tracebacks import Tracebacks, traceback_of
+from .._functions.asks import Asks
+from .._functions.flow import Journal, Proof
+from .._functions.refusals import kind_of
+from .._functions.transaction import NotFound
+from .._values.arguments import encode, short_text
+from .._values.attributes import write_attributes
+from .._values.money import untold
 
 _SHORTAGES = (errno.EIO, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOSPC)
 LEVEL_OF_RESULTS = 9

@@ -15,14 +15,14 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
-from . import _carrier
-from ._conversation import Request, decode
-from ._effect import Effect
-from ._errors import Refused, Unavailable
-from ._tables import MILLISECOND, QueryFailed
-from ._tracebacks import Tracebacks, members, traceback_of
-from ._types import Function, encode, short_text
-from ._values import Values
+from .._base.effect import Effect
+from .._base.errors import Refused, Unavailable
+from .._base.tracebacks import Tracebacks, members, traceback_of
+from .._functions.transaction import MILLISECOND, QueryFailed
+from .._values import carrier
+from .._values.arguments import Function, encode, short_text
+from .._values.sql import Values
+from .conversation import Request, decode
 
 if TYPE_CHECKING:
     import asyncio
@@ -41,7 +41,7 @@ class RunningEffect(Effect):
         super().__init__(decode(request.effect), request.attempt)
         self.stored_args, self.rules, self._stop_file = encode(self.data), rules, request.stop_file
         if isinstance(self.data, dict):
-            self.data.pop(_carrier.NOTES, None)
+            self.data.pop(carrier.NOTES, None)
         self._deadline = math.inf if request.timeout_ms is None else time.monotonic() + request.timeout_ms / 1000
 
     @property
@@ -65,9 +65,9 @@ def limits(at_once: int | None, per_second: float | None, timeout: timedelta | N
 def success(function: Function, effect: RunningEffect, result: object) -> dict[str, Any]:
     """Returns the answer for an effect that has returned."""
     try:
-        json = _carrier.write_result(function, result, effect.rules)
-        if effect.rules.is_whole and len(json) > _carrier.MAX_BYTES:  # The node could not even read the id of a very long answer.
-            raise ValueError(f"its result has more than {_carrier.MAX_BYTES >> 10} KiB as JSON: {len(json)} bytes. "
+        json = carrier.write_result(function, result, effect.rules)
+        if effect.rules.is_whole and len(json) > carrier.MAX_BYTES:  # The node could not even read the id of a very long answer.
+            raise ValueError(f"its result has more than {carrier.MAX_BYTES >> 10} KiB as JSON: {len(json)} bytes. "
                              "Keep the data in a table or a bucket, and return its key")
         return {"result": json.decode()}
     except Exception as error:  # noqa: BLE001 (Another try would repeat the effect.)

@@ -13,12 +13,12 @@ from typing import Any
 
 import msgspec
 
-from ._constraints import Check, checker
-from ._errors import Refused
-from ._models import Modelled, as_output
-from ._names import by_stable_names, dropped_names, give_stable_names, stable_names
-from ._shapes import as_declared, as_whole, json_by_code_names
-from ._survey import Survey, is_field
+from .._base.errors import Refused
+from .constraints import Check, checker
+from .models import Modelled, as_output
+from .names import by_stable_names, dropped_names, give_stable_names, stable_names
+from .shapes import as_declared, as_whole, json_by_code_names
+from .survey import Survey, is_field
 
 _encode = msgspec.json.Encoder(enc_hook=as_output).encode
 read_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode

@@ -15,12 +15,12 @@ from typing import Any, NoReturn
 
 import msgspec
 
-from ._carrier import MAX_BYTES, carrier_of, read_value, write_value
-from ._errors import Refused
-from ._names import dropped_names, lost_member, stable_names
-from ._tagged import tagged, untagged
-from ._types import Function, encode
-from ._values import Values
+from .._base.errors import Refused
+from .arguments import Function, encode
+from .carrier import MAX_BYTES, carrier_of, read_value, write_value
+from .names import dropped_names, lost_member, stable_names
+from .sql import Values
+from .tagged import tagged, untagged
 
 _STRICT = Values(is_whole=True, is_strict=True)
 _MAX_NAMES = 100

@@ -17,13 +17,13 @@ from typing import Any
 
 import msgspec
 
-from ._differences import Differences, Fix, can_vary, mended
-from ._errors import Refused
-from ._money import tell
-from ._names import lost_member
-from ._types import Function, describe, encode, read_members
-from ._unread import check_read
-from ._values import Values
+from .._base.errors import Refused
+from .arguments import Function, describe, encode, read_members
+from .differences import Differences, Fix, can_vary, mended
+from .money import tell
+from .names import lost_member
+from .sql import Values
+from .unread import check_read
 
 MAX_BYTES = 256 << 10  # The node's limit for a value.
 NOTES = "outrigger.exact"  # No argument has this name.

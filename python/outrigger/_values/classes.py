@@ -9,9 +9,10 @@ from collections.abc import Callable, Iterator
 from types import CodeType, FunctionType
 from typing import Any
 
-from ._errors import Refused
+from .._base.errors import Refused
 
 _LIBRARIES = {*sys.stdlib_module_names, "outrigger", "msgspec", "pydantic", "sqlalchemy"}
+_PRIVATE_MODULES = f"{__name__.partition('.')[0]}._"
 _MAX_ITEMS = 1000  # A larger container holds data.
 
 
@@ -33,7 +34,7 @@ def knows_refusal(name: str, functions: tuple[Callable[..., Any], ...]) -> bool:
 
 
 def _is_of_library(kind: type) -> bool:
-    if kind.__module__.startswith(f"{__package__}._"):  # We have made it for one refusal.
+    if kind.__module__.startswith(_PRIVATE_MODULES):  # We have made it for one refusal.
         return False
     module = sys.modules.get(kind.__module__)
     return bool(module) and not any(type(it).__name__ == "App" for it in vars(module).values())

@@ -14,7 +14,7 @@ from typing import Annotated, Any
 
 import msgspec
 
-from ._survey import Survey, fields_of, is_constraint, named_type
+from .survey import Survey, fields_of, is_constraint, named_type
 
 # Takes a value and its place, and returns the value. A constraint such as `to_upper` changes it.
 Check = Callable[[Any, str], Any]

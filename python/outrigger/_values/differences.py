@@ -15,9 +15,9 @@ from uuid import UUID
 
 import msgspec
 
-from ._models import as_stored, is_table, json_names
-from ._names import stable_names
-from ._tagged import tagged, untagged, zone_of
+from .models import as_stored, is_table, json_names
+from .names import stable_names
+from .tagged import tagged, untagged, zone_of
 
 Path = tuple[Any, ...]
 Fix = tuple[Path, Any]  # A place in a value, and what belongs there, from `tagged`.

@@ -6,10 +6,10 @@ import inspect
 from collections.abc import Callable
 from typing import Any
 
-from . import _carrier
-from ._names import code_name
-from ._types import Function
-from ._values import Values
+from . import carrier
+from .arguments import Function
+from .names import code_name
+from .sql import Values
 
 _MAX_BYTES = 1000
 
@@ -36,7 +36,7 @@ def with_key(
             f"the key of {function.name} needs level 13: "
             "upgrade all nodes, and release the level if you hold it"
         )
-    key = plan["key"](**function.keywords(_carrier.read_args(function, json)))
+    key = plan["key"](**function.keywords(carrier.read_args(function, json)))
     if not isinstance(key, str):
         raise TypeError(
             f"the key of {function.name} must be a text, not {type(key).__name__}. "

@@ -8,9 +8,9 @@ from typing import Any
 
 import msgspec
 
-from ._carrier import carrier_of, read_value, write_value
-from ._classes import classes_named
-from ._values import Values
+from .carrier import carrier_of, read_value, write_value
+from .classes import classes_named
+from .sql import Values
 
 
 def _is_message(kind: type) -> bool:

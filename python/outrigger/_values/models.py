@@ -13,9 +13,9 @@ from typing import Any, Literal
 
 import msgspec
 
-from ._constraints import as_msgspec
-from ._names import code_name, stable_names
-from ._survey import Survey, fields_of, is_model
+from .constraints import as_msgspec
+from .names import code_name, stable_names
+from .survey import Survey, fields_of, is_model
 
 _MASK = "**********"
 REFERENCE = "#/components/schemas/{name}"

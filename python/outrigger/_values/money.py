@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from decimal import Decimal
 from typing import Any
 
-from ._parameters import places, tokens
+from .parameters import places, tokens
 
 _MAX_STATEMENTS, _MAX_UNTOLD = 10_000, 100
 _EXACT = {"+": "decimal_add(a, b)", "-": "decimal_sub(a, b)", "*": "decimal_mul(a, b)",

@@ -19,13 +19,13 @@ from typing import Any, Literal
 import msgspec
 from msgspec import inspect as info
 
-from ._differences import Differences, place_of
-from ._models import Modelled, as_stored, as_stored_whole
-from ._money import warn
-from ._names import by_stable_names, give_stable_names
-from ._shapes import alternatives, by_code_names
-from ._survey import Survey, is_model
-from ._types import InvalidValue, check_finite, encode
+from .arguments import InvalidValue, check_finite, encode
+from .differences import Differences, place_of
+from .models import Modelled, as_stored, as_stored_whole
+from .money import warn
+from .names import by_stable_names, give_stable_names
+from .shapes import alternatives, by_code_names
+from .survey import Survey, is_model
 
 Times = Literal["sqlite", "rfc3339"]
 _SPECIAL: dict[Any, Callable[[Any], Any]] = {"int": int, "float": float, "base64": base64.b64decode}
@@ -43,7 +43,7 @@ class Values:
     times: Times | None = None
     is_exact: bool = True  # False for an entry that 0.1.12 or earlier may have applied.
     is_checked: bool = True  # False for an entry that each node runs.
-    is_whole: bool = False  # From level 13 on, all nodes can read what `_carrier` writes.
+    is_whole: bool = False  # From level 13 on, all nodes can read what `carrier` writes.
     is_strict: bool = False  # With the edition, a value that would arrive as another value is refused.
     is_proof: bool = False  # The run tells whether a version fits what is stored.
 

@@ -11,9 +11,9 @@ from typing import Annotated, Any, Literal, NamedTuple
 
 import msgspec
 
-from ._models import json_names, output_names
-from ._names import Dropped, code_name, dropped_names, lost_member, stable_names
-from ._survey import fields_of, named_type
+from .models import json_names, output_names
+from .names import Dropped, code_name, dropped_names, lost_member, stable_names
+from .survey import fields_of, named_type
 
 _WRAPPERS = ("Annotated", "Required", "NotRequired", "ReadOnly", "Final")
 _OTHER_VALUES = (["another value"], True, False)

@@ -14,7 +14,7 @@ from datetime import date
 from types import BuiltinFunctionType, CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
-from ._traps import NO_STEP
+from .traps import NO_STEP
 
 _LUCK = "it gives another value at each replay. Get the value from a command, with flow.call"
 _CLOCK = "it gives another time at each replay. Write flow.now, or flow.sleep to wait"

@@ -12,17 +12,18 @@ from typing import Any
 
 import msgspec
 
-from . import _carrier, _steps
-from ._attributes import write_attributes
-from ._client import kind_of
-from ._errors import Refused
-from ._flow import Flow, Journal, KeptMessage, Step, Wait
-from ._messages import check_kept
-from ._names import Dropped
-from ._tracebacks import members
-from ._traps import NO_STEP, Mistake, Traps, place
-from ._types import Function, encode, short_text
-from ._values import Values
+from .._base.errors import Refused
+from .._base.tracebacks import members
+from .._functions.flow import Flow, Journal, KeptMessage, Step, Wait
+from .._functions.refusals import kind_of
+from .._values import carrier
+from .._values.arguments import Function, encode, short_text
+from .._values.attributes import write_attributes
+from .._values.messages import check_kept
+from .._values.names import Dropped
+from .._values.sql import Values
+from . import steps as _steps
+from .traps import NO_STEP, Mistake, Traps, place
 
 # pyright: reportPrivateUsage=false
 
@@ -55,7 +56,7 @@ class _Replay:
 
     def run(self, json: msgspec.Raw) -> bytes:
         try:
-            args = _carrier.read_keywords(self._function, json, self._rules.drops_nothing)
+            args = carrier.read_keywords(self._function, json, self._rules.drops_nothing)
         except (msgspec.ValidationError, Refused, Dropped) as error:
             raise self._mistake(f"its stored arguments do not fit its parameters: {error}") from None
         with Traps(self._flow, self._mistakes):
@@ -178,7 +179,7 @@ class _Replay:
             data = write_attributes(end) if has_reader and self._rules.is_whole else {}
             return {"refused": {"kind": kind_of(end), "detail": short_text(str(end)), **data}}
         if isinstance(end, StopIteration) and has_reader:
-            json = self._checked("return", _carrier.write_result, self._function, end.value, self._rules, True)
+            json = self._checked("return", carrier.write_result, self._function, end.value, self._rules, True)
             return {"result": msgspec.Raw(json)}
         if isinstance(end, StopIteration):
             return {"result": msgspec.Raw(self._checked("return", self._function.write_result, end.value))}

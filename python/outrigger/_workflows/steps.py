@@ -7,17 +7,17 @@ from typing import Any
 
 import msgspec
 
-from . import _attributes, _carrier
-from ._classes import classes_named, knows_refusal
-from ._client import refusal_class
-from ._errors import Refused
-from ._flow import Refusal, Step, StoredStep, Wait
-from ._keys import with_key
-from ._messages import message_name, read_message
-from ._names import Dropped, by_stable_names, code_name
-from ._tables import MILLISECOND, Cancelled, GivenUp, TimedOut, outcome_of
-from ._types import Function, describe
-from ._values import Values
+from .._base.errors import Refused
+from .._functions.flow import Refusal, Step, StoredStep, Wait
+from .._functions.refusals import refusal_class
+from .._functions.transaction import MILLISECOND, Cancelled, GivenUp, TimedOut, outcome_of
+from .._values import attributes, carrier
+from .._values.arguments import Function, describe
+from .._values.classes import classes_named, knows_refusal
+from .._values.keys import with_key
+from .._values.messages import message_name, read_message
+from .._values.names import Dropped, by_stable_names, code_name
+from .._values.sql import Values
 
 # pyright: reportPrivateUsage=false
 
@@ -43,8 +43,8 @@ def usual_value(step: Step[Any], wait: Wait, plans: Plans, rules: Values) -> Any
         function = describe(step._target, 1, True)
         values = dict(zip(function.positional, args), **function.by_stable_names(kwargs))
         new, old = _encode(by_stable_names(values)), bytes(stored.args)
-        if len(values) == len(args) + len(kwargs) and (new == old or _carrier.begins_with(old, new)):
-            return _carrier.read_result(function, bytes(stored.value), rules.drops_nothing)
+        if len(values) == len(args) + len(kwargs) and (new == old or carrier.begins_with(old, new)):
+            return carrier.read_result(function, bytes(stored.value), rules.drops_nothing)
     except Exception:  # noqa: BLE001, S110
         pass
     return UNUSUAL
@@ -58,8 +58,8 @@ def matches(step: Step[Any], stored: StoredStep, plans: Plans, rules: Values, is
         return True
     function = describe(step._target, 1, True)
     if rules.drops_nothing:
-        _carrier.check_args(function, bytes(stored.args), is_open)
-    return _carrier.has_args(function, step._args, step._kwargs, bytes(stored.args))
+        carrier.check_args(function, bytes(stored.args), is_open)
+    return carrier.has_args(function, step._args, step._kwargs, bytes(stored.args))
 
 
 def advice(step: Step[Any], stored: StoredStep, plans: Plans, kinds: dict[str, str]) -> str | None:
@@ -70,7 +70,7 @@ def advice(step: Step[Any], stored: StoredStep, plans: Plans, kinds: dict[str, s
     if _name(step, plans) == old:
         try:
             if step._kind in _FUNCTIONS:
-                _carrier.check_args(describe(step._target, 1, True), bytes(stored.args), False)
+                carrier.check_args(describe(step._target, 1, True), bytes(stored.args), False)
         except TypeError as error:
             return f"{str(error)[0].upper()}{str(error)[1:]}"
         return None
@@ -98,7 +98,7 @@ def write(step: Step[Any], plans: Plans, rules: Values) -> dict[str, Any]:
 
 
 def write_args(function: Function, step: Step[Any], rules: Values, outcome: Any = None) -> msgspec.Raw:
-    return msgspec.Raw(_carrier.write_args(function, step._args, step._kwargs, rules, outcome))
+    return msgspec.Raw(carrier.write_args(function, step._args, step._kwargs, rules, outcome))
 
 
 def read_value(step: Step[Any], stored: StoredStep, rules: Values) -> Any:
@@ -107,7 +107,7 @@ def read_value(step: Step[Any], stored: StoredStep, rules: Values) -> Any:
     try:
         if step._kind == "receive":
             return read_message(step._target, bytes(stored.value), rules.drops_nothing)
-        return _carrier.read_result(describe(step._target, 1, True), bytes(stored.value), rules.drops_nothing)
+        return carrier.read_result(describe(step._target, 1, True), bytes(stored.value), rules.drops_nothing)
     except Dropped:
         raise
     except Exception as error:  # noqa: BLE001 (The class of a result can raise anything.)
@@ -128,7 +128,7 @@ def read_refusal(step: Step[Any], refused: Refusal, plans: Plans, rules: Values)
                           f'write @named("{name}") above it. Otherwise keep the class until the workflow has ended')
     own = [it for it in classes_named(name, functions) if issubclass(it, Refused)]
     kind = refusal_class(name, {code_name(it): it for it in own[:1]} | getattr(step._target, "__globals__", {}))
-    return _attributes.read_refusal(kind, refused.detail, refused.data, rules.is_strict, rules.drops_nothing)
+    return attributes.read_refusal(kind, refused.detail, refused.data, rules.is_strict, rules.drops_nothing)
 
 
 def _name(step: Step[Any], plans: Plans) -> str:

@@ -8,7 +8,7 @@ import warnings
 from types import CoroutineType, FrameType
 from typing import Any, NoReturn
 
-from ._flow import Flow
+from .._functions.flow import Flow
 
 NO_STEP = ("a workflow can await only the steps of its flow. Write flow.sleep for asyncio.sleep, "
            "flow.all for asyncio.gather, and an effect for all that waits for the outside")

@@ -25,7 +25,7 @@ PATIENCE_S = 300  # A journal at its limit can take a minute on a busy machine.
 START = datetime(2026, 1, 1, tzinfo=timezone.utc)  # Of the time of the test, as in a sandbox.
 MAIN = """import sys
 sys.path.append({folder!r})
-import judge_node
+from support import judge_node
 judge_node.serve({module!r}, {name!r}, {words!r})
 """
 
@@ -84,7 +84,7 @@ class Node:
     @classmethod
     @contextlib.contextmanager
     def start(cls, folder: Path, module: Any, name: str = "app") -> Iterator["Node"]:
-        from test_clients import dev  # The program needs none of its imports.
+        from support.cluster import dev  # The program needs none of its imports.
 
         (folder / "words").mkdir(parents=True)
         node = cls(folder, module)
@@ -198,7 +198,7 @@ class Node:
         word.rename(self._folder / "words" / effect.id)
 
     def _write_program(self, name: str) -> Path:
-        text = MAIN.format(folder=str(Path(__file__).parent), module=self._module.__name__, name=name, words=str(self._folder / "words"))
+        text = MAIN.format(folder=str(Path(__file__).parents[1]), module=self._module.__name__, name=name, words=str(self._folder / "words"))
         (program := self._folder / "main.py").write_text(text)
         return program
 

@@ -18,7 +18,8 @@ from pathlib import Path
 
 import minio
 import urllib3
-from judge_node import until
+
+from support.judge_node import until
 
 PROGRAM = os.environ.get("S3_SERVER", "weed")
 KEY_ID, SECRET = "archiver", "a-secret-that-no-message-may-show"

@@ -1,4 +1,4 @@
-//! The output of `pg_dump`. `python/test_judge_import.py` compares drawn values with a real server.
+//! The output of `pg_dump`. `python/tests/test_judge_import.py` compares drawn values with a real server.
 
 use super::values::{MODEL, UUID};
 use super::*;

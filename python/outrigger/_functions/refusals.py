@@ -1,0 +1,53 @@
+"""Turns a refusal into the name under which it travels, and that name back into its class."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from .._base.errors import Refused, Unavailable
+from .._values.arguments import InvalidValue
+from .._values.names import code_name
+from .transaction import Cancelled, CommandFailed, ConstraintFailed, GivenUp, TimedOut
+
+_DBAPI = f"{__name__.partition('.')[0]}.dbapi"
+
+
+def kind_of(refusal: Refused) -> str:
+    """Clients need not know the classes of the DB-API."""
+    if type(refusal).__module__ == _DBAPI:
+        return (ConstraintFailed if isinstance(refusal, ConstraintFailed) else InvalidValue).__name__
+    return type(refusal).__name__
+
+
+def refusal(reason: str, scope: dict[str, Any]) -> Refused:
+    """Returns a refusal as the class that the program has raised, if this process has that."""
+    try:
+        found = msgspec.json.decode(reason, type=dict[str, str])
+        name, detail = found["error"], found["detail"]
+    except (msgspec.DecodeError, KeyError):  # It comes from the cluster.
+        if reason.startswith(("no room for writes: ", "paused: ")):
+            return Unavailable(reason)
+        return (CommandFailed if reason.startswith("not applied: ") else Refused)(reason)
+    return named_refusal(name, detail, scope)
+
+
+def refusal_class(name: str, scope: dict[str, Any]) -> Any:
+    """Of several classes with this name, it prefers the class in `scope`."""
+    kinds = [Refused]
+    for kind in kinds:  # The list grows meanwhile.
+        kinds += kind.__subclasses__()
+    named = [kind for kind in kinds
+             if kind.__name__ == name and kind not in (Unavailable, CommandFailed)]
+    named.sort(key=lambda it: it in (Cancelled, GivenUp, TimedOut))  # A program can have had these names first.
+    own = [it for it in named if scope.get(code_name(it)) is it]
+    return (*own, *named, Refused)[0]
+
+
+def named_refusal(name: str, detail: str, scope: dict[str, Any]) -> Refused:
+    own = refusal_class(name, scope)
+    if own.__str__ is not Exception.__str__:  # It may read attributes, which have not travelled.
+        own = type(name, (own,), {"__str__": Exception.__str__})
+    error: Refused = Exception.__new__(own, detail)  # Its `__init__` can have other parameters.
+    return error

@@ -1,0 +1,9 @@
+"""SQLAlchemy's side: what the dialect compiles, and the migrations that are made from models.
+
+- `kinds`: what PostgreSQL would take an expression for
+- `decimals`, `times`, `texts`, `json`: what to compile in its place
+- `unlisted`, `compiler`: what is refused; applies all of these
+- `reading`: a connection that reads a running cluster
+- `definitions`, `declared`: the schema as SQLite has it, and as the models declare it
+- `changes`, `conversions`, `rebuild`: what a table becomes; its values; the statements for that
+"""

@@ -1,0 +1,6 @@
+"""The process of a program with tables, as the node sees it.
+
+- `app`: `App`: its decorators, and its answers to the node
+- `conversation`: the messages of one run
+- `effects`: runs the functions of effects
+"""
