@@ -152,7 +152,6 @@ format() {
 # examples.sh checks Go and JavaScript.
 scripts() {
   local script files
-  # Without the links.
   mapfile -t files < <(find scripts docker packaging outrigger/src .ci -type f \( -name '*.sh' -o -name run -o -name raft-client \))
   for script in "${files[@]}"; do bash -n "$script" || return 1; done
   lacks shellcheck "lints of scripts" || shellcheck "${files[@]}" || return 1
