@@ -24,8 +24,8 @@ const PRODUCT: [&str; 9] = [
     "outrigger",
 ];
 
-/// With comments and unit tests. It holds for the files of tests, too.
-const MAX_FILE_LINES: usize = 720;
+/// Lines of code, also those of unit tests. Comments and empty lines do not count. It holds for the files of tests, too.
+const MAX_FILE_LINES: usize = 620;
 const USUAL: Size = Size { fields: 30, methods: 60 };
 
 /// The types that have another limit. Lower it when a type shrinks, and add no type that is too large.
@@ -225,11 +225,16 @@ fn outgrown_types(sources: &Sources, own_limits: &[(&str, &str, Size)]) -> Vec<S
     faults
 }
 
+fn lines_of_code(text: &str) -> usize {
+    let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//");
+    text.lines().map(str::trim_start).filter(is_code).count()
+}
+
 fn outgrown_files(sources: &Sources) -> Vec<String> {
-    let lengths = sources.iter().map(|(file, text)| (file.display(), text.lines().count()));
+    let lengths = sources.iter().map(|(file, text)| (file.display(), lines_of_code(text)));
     let fault = |(file, lines)| {
         format!(
-            "{file} has {lines} lines, and the limit is {MAX_FILE_LINES}. Name the jobs that it does, \
+            "{file} has {lines} lines of code, and the limit is {MAX_FILE_LINES}. Name the jobs that it does, \
              and give each its own file. Its unit tests can move to a `tests.rs` in its folder."
         )
     };
@@ -343,7 +348,9 @@ fn free_function_counts_for_each_type_of_its_crate_that_it_borrows() {
 
 #[test]
 fn file_is_too_long_from_the_line_after_its_limit() {
-    let file = |lines| Sources::from([("a.rs".into(), "\n".repeat(lines))]);
+    let file = |lines| {
+        Sources::from([("a.rs".into(), "    /// Why.\n\n    code(); // What.\n".repeat(lines))])
+    };
     assert_eq!(outgrown_files(&file(MAX_FILE_LINES)), [""; 0]);
     assert_eq!(outgrown_files(&file(MAX_FILE_LINES + 1)).len(), 1);
 }
