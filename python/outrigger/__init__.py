@@ -55,5 +55,5 @@ for _name in __all__:
     globals()[_name].__module__ = __name__
 
 # Up to 0.1.20, a pickle of a public class named one of these modules.
-for _name in "_flow", "_money", "_tables", "_types":
+for _name in "_app", "_flow", "_money", "_tables", "_types":
     _sys.modules[f"{__name__}.{_name}"] = _sys.modules[__name__]

@@ -246,8 +246,8 @@ def test_attempt_that_the_deadline_cuts_short_hides_no_earlier_cause(serve: Any,
 
     node = serve(script)
     clock = SimpleNamespace(start=None, sleep=pause, monotonic=lambda: time.monotonic() - clock.start if clock.start else 0)
-    for module in "_async_link", "_connection", "_http", "_watch":
-        monkeypatch.setattr(f"outrigger.{module}.time", clock)
+    for module in "async_link", "connection", "http", "watch":
+        monkeypatch.setattr(f"outrigger._client.{module}.time", clock)
     monkeypatch.setattr(asyncio, "sleep", pause_async)
     with pytest.raises(Unknown, match="no leader"):
         end = getattr(kind(node.address, TIMEOUT_S), method)(read)

@@ -7,7 +7,6 @@ Needs `outrigger` on the path.
 import ast
 import asyncio
 import contextlib
-import importlib
 import inspect
 import re
 import textwrap
@@ -18,11 +17,10 @@ from types import ModuleType
 from typing import Any
 
 import pytest
+from support.cluster import dev
 
 import outrigger
 from outrigger import AppClient, AsyncAppClient, Effect, Sandbox
-
-dev = importlib.import_module("test_clients").dev
 
 CLASSES = "App Reader Transaction Flow Step Effect Sandbox AppClient AsyncAppClient"
 BASES = "Caller _Remote"

@@ -129,6 +129,12 @@ def test_pickle_of_an_earlier_release_loads(path: str) -> None:
     assert shown == f"<class 'outrigger.{name}'> sold out\n"
 
 
+@pytest.mark.parametrize("path", ["_app.App", "_client.AppClient", "_client.AsyncAppClient"])
+def test_pickled_class_of_an_earlier_release_loads(path: str) -> None:
+    module, name = path.split(".")
+    assert pickle.loads(f"coutrigger.{module}\n{name}\n.".encode()) is getattr(outrigger, name)
+
+
 @pytest.mark.parametrize("name", sorted(set(outrigger.__all__) - {"dropped", "named", "run"}))
 def test_class_shows_its_public_name_and_keeps_its_annotations(name: str) -> None:
     kind = getattr(outrigger, name)
