@@ -16,6 +16,7 @@
 use protocol::internal::functions::{Function, Functions, Kind};
 
 /// So many failures without a success take a version back. Fewer can be those of one bad request.
+/// A function that had so many in a row before the deployment does not count as working.
 const FAILURES_FOR_ROLLBACK: u64 = 5;
 
 /// The numbers of all functions, at the three moments.
@@ -30,7 +31,7 @@ pub(super) struct Moments<'a> {
 pub(super) struct Verdict {
     /// The functions that have begun to fail. With any of them, the deployment fails.
     pub(super) failing: Vec<Failing>,
-    /// Whether the cluster goes back to the previous version by itself.
+    /// Whether `deploy` asks for a rollback. The cluster refuses that if a migration has run.
     pub(super) must_go_back: bool,
     /// Lines for the user, which decide nothing.
     pub(super) notes: Vec<String>,
@@ -152,6 +153,7 @@ impl Conduct {
         let before = find(moments.before, now);
         let start = find(moments.start, now);
 
+        // `troubled_ms` is the time of its latest trouble.
         let has_failed_before_watch = start.troubled_ms > before.troubled_ms;
         let given_up = now.given_up.saturating_sub(before.given_up);
         let failures_since_switch =
@@ -197,7 +199,7 @@ impl Conduct {
         // Other work waits for a corrected version, and an effect can fail because of its receiver.
         let has_clients = matches!(self.kind, Kind::Command | Kind::Query);
 
-        // If the new version has had successes, the failures that this watch has not seen prove too little.
+        // A success may have come after the failures before the watch, so then these do not count.
         let failures =
             if self.has_succeeded_since_switch { self.failures_in_watch } else { self.failures() };
 

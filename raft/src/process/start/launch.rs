@@ -346,7 +346,7 @@ async fn find_peers(
     }
 }
 
-/// Connects to the state machine once this node knows the [origin](Store::origin) of the state,
+/// Connects to the state machine once this node knows the [origin](crate::snapshots::storage::Store::origin) of the state,
 /// because the state machine stores that id. A node with an empty log knows it at its `first_commit`:
 /// a loaded cluster begins with a snapshot.
 async fn feed_machine(
