@@ -11,7 +11,7 @@ mod stages;
 mod wires;
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -68,9 +68,9 @@ struct Listeners {
 
 impl Listeners {
     async fn open(config: &Config) -> io::Result<Self> {
-        let (raft, raft_port) = listen(config, config.raft_port).await?;
-        let (http, http_port) = listen(config, config.http_port).await?;
-        let etcd = OptionFuture::from(config.etcd_port.map(|port| listen(config, port)));
+        let (raft, raft_port) = listen(config.bind, config.raft_port).await?;
+        let (http, http_port) = listen(config.bind, config.http_port).await?;
+        let etcd = OptionFuture::from(config.etcd_port.map(|port| listen(config.bind, port)));
         let (etcd, etcd_port) = etcd.await.transpose()?.unzip();
         let local = OptionFuture::from(config.client_socket.as_deref().map(Listener::unix));
         let ports = Ports { raft: raft_port, http: http_port, etcd: etcd_port };
@@ -154,7 +154,8 @@ impl Opened {
         let Stored { wal, restored, store, session_table } = stored;
         let has_empty_log = restored.last.index == Index(0);
         let metrics = first_metrics(&wal, &restored);
-        let reports = first_reports(&config, &node, &metrics);
+        let reports = first_reports(&node, &metrics);
+        reports.machine.get_or_init(|| config.state_machine.clone());
 
         // The stages, with what the node's files remember.
         let is_doubted = start_over::is_doubted(&config.data_dir);
@@ -247,9 +248,8 @@ fn first_metrics(wal: &Wal, restored: &Restored) -> Arc<Metrics> {
 }
 
 /// The reports go on from what the last process has stored.
-fn first_reports(config: &Config, node: &Node, metrics: &Arc<Metrics>) -> Arc<Reports> {
+fn first_reports(node: &Node, metrics: &Arc<Metrics>) -> Arc<Reports> {
     let reports = Reports::new(metrics);
-    reports.machine.get_or_init(|| config.state_machine.clone());
     reports.backups.send_replace(stored_backups(&node.directory));
 
     if let Err(error) = reports.decisions.keep_in(&node.directory.join("decisions")) {
@@ -269,8 +269,8 @@ fn overdue_compaction(store: &Store) -> Option<EntriesEvent> {
 }
 
 /// Listens on a port. Returns the port that the system chose if `port` is 0.
-async fn listen(config: &Config, port: u16) -> io::Result<(Listener, u16)> {
-    let address = SocketAddr::new(config.bind, port).to_string();
+async fn listen(host: IpAddr, port: u16) -> io::Result<(Listener, u16)> {
+    let address = SocketAddr::new(host, port).to_string();
     let listener = Listener::tcp(&address).await?;
     let port = listener.local_address().map_or(port, |address| address.port());
     Ok((listener, port))

@@ -44,7 +44,7 @@ impl From<rusqlite::Error> for ExportError {
 }
 
 /// Opens the tables in the body of a snapshot, which is of no use afterwards.
-pub(in crate::tables) fn open_body(body: &Path) -> Result<Sql, ExportError> {
+pub(crate) fn open_body(body: &Path) -> Result<Sql, ExportError> {
     if !cut_kind(File::options().read(true).write(true).open(body)?)? {
         return Err(ExportError::NoTables);
     }
