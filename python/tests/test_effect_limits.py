@@ -51,13 +51,14 @@ def outlast(effect: Effect) -> None:
 
 @app.effect(at_once=1, tries=2)
 def crash(effect: Effect) -> None:
-    wait_for("charge")
+    wait_for("charge has begun")
     note("crash")
     os._exit(9)
 
 @app.effect(at_once=5, tries=1)
 def charge(effect: Effect) -> None:
     note("charge")
+    note("charge has begun")  # The first file exists before it has its line.
     wait_for("crash has ended")
 
 for effect in (in_thread, outlast, crash, charge):
