@@ -142,7 +142,8 @@ impl Opened {
 
     /// Starts the tasks, and announces the ports.
     pub(super) fn serve(self, mode: watch::Receiver<RunMode>) -> Result<Tasks, RunError> {
-        let (config, ports) = (self.config.clone(), self.listeners.ports);
+        let config = self.config.clone();
+        let ports = self.listeners.ports;
         let tasks = self.start(mode)?;
         announce(&config, ports)?;
         Ok(tasks)
@@ -263,8 +264,8 @@ fn first_reports(node: &Node, metrics: &Arc<Metrics>) -> Arc<Reports> {
 /// have ended after it took a snapshot, but before it compacted the log.
 fn overdue_compaction(store: &Store) -> Option<EntriesEvent> {
     let kept = store.all();
-    let (oldest, newest) = (kept.first()?, kept.last()?);
-    let oldest = oldest.meta.last.index;
+    let oldest = kept.first()?.meta.last.index;
+    let newest = kept.last()?;
     Some(EntriesEvent::SnapshotTaken { meta: newest.meta.clone(), oldest })
 }
 
