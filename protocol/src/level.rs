@@ -16,6 +16,7 @@
 //! | 11 | for tables: the edits of operators, which are scripts of SQL, imports and purges |
 //! | 12 | for tables: workflows, the edits for workflows and timers, and effects whose id follows from their cause |
 //! | 13 | for tables: editions, steps of 256 KiB, pauses, rollbacks, keys of effects, and corrected rules for workflows, values and SQL |
+//! | 14 | for tables: the functions of SQL that make ordinary arithmetic on amounts exact |
 
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +24,7 @@ use serde::{Deserialize, Serialize};
 pub type Level = u16;
 
 /// Highest level that this build knows.
-pub const KNOWN: Level = 13;
+pub const KNOWN: Level = 14;
 
 /// Entries name their caller from this level on, and tokens can be revoked.
 pub const CALLERS: Level = 6;

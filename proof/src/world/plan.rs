@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::internal::EDITIONS_LEVEL;
+use protocol::internal::AMOUNTS_LEVEL;
 use protocol::level::{KNOWN, Level, SOUND_TABLES};
 use raft::consensus::{Config, NodeId};
 use raft::membership::autopilot::Policy;
@@ -157,11 +157,11 @@ impl Plan {
             }
     }
 
-    /// Returns the level to which the cluster rises. The last five change only how tables run, and tables
+    /// Returns the level to which the cluster rises. The last six change only how tables run, and tables
     /// must also be tried as they run below them.
     pub fn level(&self) -> Level {
-        const { assert!(KNOWN == EDITIONS_LEVEL, "let the simulator use the new level") };
-        if self.has(Feature::Once) { EDITIONS_LEVEL } else { SOUND_TABLES }
+        const { assert!(KNOWN == AMOUNTS_LEVEL, "let the simulator use the new level") };
+        if self.has(Feature::Once) { AMOUNTS_LEVEL } else { SOUND_TABLES }
     }
 
     /// Returns whether the run uses any feature.

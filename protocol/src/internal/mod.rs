@@ -44,6 +44,9 @@ pub const WORKFLOWS_LEVEL: Level = 12;
 /// From this level on, a program with tables can name an edition, can be paused and rolled back, and has keys for effects. It also corrects rules.
 pub const EDITIONS_LEVEL: Level = 13;
 
+/// From this level on, ordinary arithmetic on amounts is exact.
+pub const AMOUNTS_LEVEL: Level = 14;
+
 /// Only the tables of a trial answer it: `true` if its version needs no change of the tables of its node.
 pub const FITS_QUERY: &str = "outrigger.fits";
 

@@ -57,6 +57,10 @@ pub struct Refusal {
     pub error: String,
     /// For people.
     pub detail: String,
+    /// The text of a JSON object with the attributes that the program has declared for its clients.
+    /// It is a text because released clients take only texts here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attributes: Option<String>,
 }
 
 /// Whether a program may give this name to a command, a query or an effect.
@@ -130,7 +134,7 @@ impl<'a> Invocation<'a> {
 impl Refusal {
     /// Joins the parts.
     pub fn new(error: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self { error: error.into(), detail: detail.into() }
+        Self { error: error.into(), detail: detail.into(), attributes: None }
     }
 
     /// Returns `None` for any other reason, such as that of a quarantine.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use protocol::compat::Capabilities;
-use protocol::internal::EDITIONS_LEVEL;
+use protocol::internal::AMOUNTS_LEVEL;
 use protocol::level::Level;
 
 use super::actions::{Actions, OwnEntry};
@@ -59,7 +59,7 @@ impl Levels {
     fn is_rising(&self, view: &View<'_>) -> bool {
         let machine = view.copy.attached.unwrap_or(view.sessions.machine());
         let known = view.peers().chain([view.status.id]).filter_map(|it| self.known(view, it));
-        let wanted = if view.copy.has_tables { EDITIONS_LEVEL } else { MARKS_LEVEL };
+        let wanted = if view.copy.has_tables { AMOUNTS_LEVEL } else { MARKS_LEVEL };
         let reachable = known.fold(wanted.min(view.copy.offered_level), Level::min);
         !view.copy.has_commands
             && reachable >= MARKS_LEVEL

@@ -372,6 +372,8 @@ pub struct Answer {
     pub(crate) kind: Option<AnyText>,
     /// These three are remarks about a run. Any values, for the same reason.
     pub(crate) data: Option<Box<RawValue>>,
+    /// Of a refusal, for its client.
+    pub(crate) attributes: Option<Box<RawValue>>,
     pub(super) traceback: Option<AnyText>,
     pub(crate) timeless: serde_json::Value,
     pub(super) max_line_bytes: Option<usize>,

@@ -20,8 +20,18 @@ impl<L: Launcher> Rules for Instance<L> {
                 Err(error) => return Err(Broken::Other(error.to_string())),
             };
             let (traceback, is_timeless) = (answer.traceback(), answer.timeless == true);
-            let Answer { ask, value, refused, kind, data, error, is_too_long, warning, .. } =
-                answer;
+            let Answer {
+                ask,
+                value,
+                refused,
+                kind,
+                data,
+                attributes,
+                error,
+                is_too_long,
+                warning,
+                ..
+            } = answer;
             let remarks = Remarks { traceback, is_timeless, refusal_data: data };
             if is_too_long {
                 // It may have been a request, and then the program waits.
@@ -38,7 +48,9 @@ impl<L: Launcher> Rules for Instance<L> {
                     "the program lacks something on this machine: {error}"
                 )));
             }
-            match (Said { ask, value, refused, kind, error, data: None }).answer(deadline, reply) {
+            match (Said { ask, value, refused, kind, error, attributes, data: None })
+                .answer(deadline, reply)
+            {
                 Ok(replied) => members = replied,
                 Err(end) => {
                     drop(run.remarks.set(remarks));

@@ -189,7 +189,11 @@ impl Problem {
             return self.with("error", "CommandFailed");
         };
         let kind = if refusal.error == UNKNOWN_NAME { Kind::NoSuchRoute } else { self.kind };
-        Self { kind, detail: refusal.detail, ..self }.with("error", refusal.error)
+        let problem = Self { kind, detail: refusal.detail, ..self }.with("error", refusal.error);
+        match refusal.attributes.and_then(|text| serde_json::from_str::<Value>(&text).ok()) {
+            Some(attributes) => problem.with("attributes", attributes),
+            None => problem,
+        }
     }
 
     /// Adds the URL of the leader.

@@ -19,7 +19,7 @@ use serde_json::json;
 
 use super::Database;
 use crate::mutex::locked;
-use crate::tables::sql::amounts::column_name;
+use crate::tables::sql::amounts::{Rewritten, column_name};
 use crate::tables::sql::{
     FILE, Failure, Mode, Secret, Sql, advice, denial_of_joins, free_bytes, is_damage, rejected,
     values,
@@ -149,8 +149,9 @@ impl Writer {
         let set_time = || sql.guard().deadline = Some(Instant::now() + QUERY_LIMIT);
         set_time();
         denial_of_joins(Mode::Operator, text).map_or(Ok(()), |why| Err(rejected(why)))?;
-        let text = sql.with_amounts(Mode::Operator, text)?;
-        let mut statement = sql.guarded(Mode::Operator, |_| sql.db.prepare(&text))?;
+        let rewritten = sql.with_amounts(Mode::Operator, text, false, Vec::new)?;
+        let text = Rewritten::text(rewritten.as_deref(), text);
+        let mut statement = sql.guarded(Mode::Operator, |_| sql.db.prepare(text))?;
         if !statement.readonly() && statement.is_explain() == 0 {
             return Err(rejected("this statement writes. An admin can allow that with --write"));
         } else if statement.parameter_count() > 0 {

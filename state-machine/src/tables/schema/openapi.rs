@@ -42,6 +42,7 @@ pub(crate) fn describe(it: &Declaration) -> Value {
             "type": text, "title": text, "status": {"type": "integer"}, "detail": text,
             "outcome": {"enum": ["refused", "unknown", "committed", "applied"]},
             "error": {"type": "string", "description": "The kind of a refusal of the program."},
+            "attributes": {"type": "object", "description": "What the program has declared for this kind of refusal."},
         },
     });
     json!({

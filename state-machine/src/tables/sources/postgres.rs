@@ -12,7 +12,7 @@ mod catalog;
 mod script;
 mod values;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::internal::edits::Part;
 use rusqlite::Connection;
@@ -182,6 +182,41 @@ impl Matcher<'_> {
         Ok(Some(Block { head: head.clone(), uses, part, rows: 0, id, last_id: 0 }))
     }
 
+    /// Tells what the dump has for the imported tables, and the program will not do by itself.
+    fn note_what_stays_behind(&mut self) {
+        let mut tables_of_sequences = BTreeMap::<_, BTreeSet<_>>::new();
+        for (full, table) in self.catalog.tables.iter().filter(|(full, _)| !self.is_left_out(full))
+        {
+            // A partition has the sequence of its parent.
+            let root = self.catalog.ancestry(full).last().map_or(table, |(_, root)| root);
+            for sequence in table.columns.iter().filter_map(|column| column.sequence.as_ref()) {
+                tables_of_sequences.entry(sequence).or_default().insert(&*root.name);
+            }
+        }
+
+        let mut notes = Vec::new();
+        for (sequence, tables) in tables_of_sequences {
+            let names = tables.iter().copied().collect::<Vec<_>>().join(" and ");
+            if tables.len() > 1 {
+                notes.push(format!(
+                    "the sequence {sequence} has numbered {names}. Here each table counts by itself, so they can get equal ids. \
+                     If these must differ, take them from a row that your commands count up"
+                ));
+            }
+            if let Some(step) = self.catalog.steps.get(sequence) {
+                notes.push(format!("the sequence {sequence} has INCREMENT BY {step}, but SQLite counts the ids of {names} up by 1"));
+            }
+        }
+        for (name, table) in
+            self.catalog.triggers.iter().filter(|(_, table)| !self.is_left_out(table))
+        {
+            notes.push(format!(
+                "the trigger {name} of {table} is left behind. Write it again in a migration, or keep its rule in your commands"
+            ));
+        }
+        self.notes.extend(notes);
+    }
+
     /// Gives each table the count of the sequence that has numbered its ids. Returns the parts for tables without rows.
     fn count_on(&mut self, blocks: &mut [Block]) -> Result<Vec<Part>, SourceError> {
         let (mut parts, mut followed) = (Vec::new(), BTreeSet::new());
@@ -285,6 +320,7 @@ impl Dump {
                 choices.leaves_out(&format!("{name}.{}", column.name));
             }
         }
+        matcher.note_what_stays_behind();
         let counters = matcher.count_on(&mut blocks)?;
         Ok(Self { text, blocks, counters })
     }

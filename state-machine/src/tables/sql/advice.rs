@@ -82,6 +82,9 @@ pub(crate) fn add(detail: &mut String, statement: &str) {
     if detail.starts_with("cannot VACUUM") {
         detail.push_str(". Leave it out: new rows use the free pages again");
     }
+    if detail.starts_with("Expression tree is too large") || detail == "Recursion limit" {
+        detail.push_str(". Divide it into simpler expressions or statements");
+    }
     if detail.contains('\u{a0}') {
         detail.push_str(
             ". It has a non-breaking space, as in text from a web page. Write a plain one",

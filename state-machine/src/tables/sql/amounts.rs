@@ -1,29 +1,37 @@
-//! Lets *amounts* compare and sort as numbers: the results of the decimal functions, and the columns with the collation `decimal`.
+//! Makes ordinary SQL exact for *amounts*: the columns with the collation `decimal`, and the numbers that come from them.
 //!
-//! For SQLite, the result of any function is a text without a collation: it is larger than each number, and "9" is larger than
-//! "10". So each amount that is compared gets `CAST(… AS TEXT) COLLATE decimal`. The leader does that before it notes a
-//! statement, and the other copies repeat the changed text. A migration is stored as it is, so it has to say that itself.
+//! SQLite stores an amount as a text. It would compute with it as a float, and would take the result of a function for a
+//! text, in which "9" is larger than "10". So a statement that touches an amount is [parsed](source), each expression gets
+//! [a type](value) from [the schema](catalog), and [the reader](reader) writes the statement again as [the rules](rules) say.
+//! Other statements are never parsed or changed.
 //!
-//! SQLite passes a collation on to the whole expression, such as a CASE that chooses a word by a comparison of amounts. For
-//! the collation `decimal`, all words are 0. So within a CASE or a call, an amount gets `decimal_or_text`.
+//! The leader logs the changed text, and the other copies repeat it. A migration is stored as it is, so there the same
+//! rules only tell what is wrong.
 
-mod columns;
-mod pieces;
+mod catalog;
+mod reader;
+mod rules;
+mod source;
 #[cfg(test)]
 mod tests;
-mod uses;
+mod value;
 
 use std::borrow::Cow;
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use protocol::internal::EDITIONS_LEVEL;
+use protocol::internal::{AMOUNTS_LEVEL, EDITIONS_LEVEL};
+use sqlite3_parser::Bump;
 
-use self::columns::{Catalog, Columns};
-use self::uses::{Exactness, Use};
-use super::{Failure, Mode, Sql, advice, has_word, rejected};
+use self::catalog::{Catalog, names_decimal};
+use self::reader::Reading;
+use self::rules::{Finding, Manner, shown};
+use self::source::{Source, parse, with_stack};
+pub(crate) use self::value::Parameter;
+use super::tokens::{Kind, code};
+use super::{Failure, Mode, Sql, advice, parameters, rejected};
 
-/// The comments tell these from the author's own text.
+/// Release 0.1.21 has written these around an amount, and its statements are in logs.
 const OPEN: &str = "(/**/CAST(";
 const CLOSE: [&str; 3] = [
     " AS TEXT)COLLATE decimal/**/)",
@@ -33,69 +41,68 @@ const CLOSE: [&str; 3] = [
 const FLOATS: &str = "SQLite computes with floats here, so a decimal amount is no longer exact. \
                       Write decimal_add, decimal_sub, decimal_mul, decimal_div, decimal_sum or decimal_round, \
                       or say that a float will do: CAST(… AS REAL)";
+const NEEDS_LEVEL: &str = "ordinary arithmetic on amounts needs level 14: upgrade all nodes, and release the level if you hold it";
+const UNREADABLE: &str = "this statement has amounts, and is nested too deeply or written too unusually to find their types. \
+                          Divide it into simpler statements";
+const OF_ROWS: [&str; 7] = ["SELECT", "VALUES", "WITH", "INSERT", "REPLACE", "UPDATE", "DELETE"];
 
-const MAX_KNOWN_BYTES: usize = 1 << 20;
+const MAX_KNOWN_BYTES: usize = 4 << 20;
 
 /// What a connection knows about the amounts in its schema and its statements.
 #[derive(Default)]
 pub(super) struct Known {
     /// With the version of the schema for which all of this holds.
     catalog: Option<(i64, Catalog)>,
-    statements: BTreeMap<String, Wrapped>,
+    statements: BTreeMap<String, KnownStatement>,
     bytes: usize,
 }
 
-#[derive(Clone, Default)]
-struct Wrapped {
-    /// The statement in which amounts compare as numbers, if that is another one.
+#[derive(Default)]
+struct KnownStatement {
+    /// Whether it has amounts even without a `Decimal` among its values.
+    has_amounts: bool,
+    forms: BTreeMap<(Manner, Vec<Parameter>), Arc<Rewritten>>,
+    /// The form that has run last.
+    last: Option<Arc<Rewritten>>,
+}
+
+/// What runs in place of a statement.
+#[derive(Default)]
+pub(crate) struct Rewritten {
+    /// `None` if the statement is right as it is.
     text: Option<String>,
-    /// Why it may be wrong all the same.
-    doubt: Option<String>,
+    findings: Vec<Finding>,
+    /// The positions of the columns that ordinary arithmetic has made. SQLite would give numbers there.
+    pub(super) computed: Vec<usize>,
+    /// Why a program that does not ask for these columns must not get them.
+    pub(super) change_of_type: Option<String>,
 }
 
-fn uses_in(sql: &str, columns: &Columns) -> Vec<Use> {
-    let has_amounts = columns.have_amounts() || has_word(sql, "decimal");
-    if has_amounts { uses::all_in(sql, columns) } else { Vec::new() }
-}
-
-fn unclear(name: &str) -> String {
-    format!(
-        "{name} names a decimal amount and also another value, and only an amount can be exact here. \
-         Write its table before the name, or choose another alias"
-    )
-}
-
-fn wrapped(statement: &str, columns: &Columns) -> Wrapped {
-    let (mut additions, mut doubt) = (Vec::new(), None);
-    for found in uses_in(statement, columns) {
-        let (place, close): (_, Cow<'_, str>) = match found {
-            Use::Compared { place, meets_words, .. } => {
-                (place, CLOSE[usize::from(meets_words)].into())
-            }
-            Use::Number(place) => (place, CLOSE[2].into()),
-            Use::Part { place, name } => {
-                (place, [CLOSE[1], " AS ", &statement[name]].concat().into())
-            }
-            Use::Float => {
-                doubt = Some(FLOATS.to_owned());
-                continue;
-            }
-            Use::Unclear(name) => {
-                doubt = Some(unclear(&name));
-                continue;
-            }
-        };
-        // Of those that end together, the one that began last ends first.
-        additions.push((place.start, true, Reverse(place.end), OPEN.into()));
-        additions.push((place.end, false, Reverse(place.start), close));
+impl Rewritten {
+    pub(crate) fn text<'a>(this: Option<&'a Self>, written: &'a str) -> &'a str {
+        this.and_then(|rewritten| rewritten.text.as_deref()).unwrap_or(written)
     }
-    additions.sort_unstable();
-    let (mut text, mut done) = (String::new(), 0);
-    for (at, _, _, addition) in &additions {
-        text.extend([&statement[done..*at], addition]);
-        done = *at;
+
+    fn of(statement: &str, catalog: &Catalog, given: &[Parameter], manner: Manner) -> Option<Self> {
+        let arena = Bump::new();
+        let source = Source::new(statement);
+        let tree = parse(&arena, source.text())?;
+        let written = reader::read(&tree, &source, catalog, given, Manner::AsWritten)?;
+        let Reading { sql, columns, findings, computes_plainly } =
+            reader::read(&tree, &source, catalog, given, manner)?;
+
+        let computed: Vec<_> =
+            (0..columns.len()).filter(|at| columns[*at].of.is_computed).collect();
+        // Arithmetic on a plain amount was refused, so no program has got a number from such a statement.
+        let change_of_type = computed.first().filter(|_| !computes_plainly).map(|at| {
+            format!(
+                "the column {} is an exact amount, which arrives as a text, but your code may expect a number. \
+                 Write decimal(…) around it for the text, or CAST(… AS REAL) for a number, or read the rows with a validator",
+                shown(&columns[*at].name)
+            )
+        });
+        Some(Self { text: (sql != written.sql).then_some(sql), findings, computed, change_of_type })
     }
-    Wrapped { text: (!additions.is_empty()).then(|| text + &statement[done..]), doubt }
 }
 
 /// A column without an alias is named by its text. Returns that text as the author has written it.
@@ -116,37 +123,43 @@ pub(crate) enum Trap {
 
 /// Goes by the text alone, so it knows no column.
 pub(crate) fn traps_in(statement: &str) -> Vec<Trap> {
-    traps_with(statement, &Columns::default())
+    if names_decimal(statement) { traps_with(statement, &Catalog::default()) } else { Vec::new() }
 }
 
-fn traps_with(statement: &str, columns: &Columns) -> Vec<Trap> {
-    let trap = |found| match found {
-        Use::Compared { unchanged: Exactness::Right, .. } => None,
-        Use::Compared { place, meets_words, unchanged } => {
-            let amount = protocol::machine::failure::one_line(&statement[place]);
-            let collation = if meets_words { "decimal_or_text" } else { "decimal" };
-            let why = format!(
-                "{amount} needs the order of numbers. Write CAST({amount} AS TEXT) COLLATE {collation}"
-            );
-            Some(if unchanged == Exactness::Wrong { Trap::Wrong(why) } else { Trap::Doubtful(why) })
-        }
-        Use::Number(place) => {
-            let number = &statement[place];
-            let why = format!(
-                "the number {number} is less than each decimal amount here. Write '{number}'"
-            );
-            Some(Trap::Wrong(why))
-        }
-        Use::Part { place, .. } => {
-            let name = &statement[place];
-            Some(Trap::Doubtful(format!(
-                "{name} is compared with amounts. Write CAST({name} AS TEXT)"
-            )))
-        }
-        Use::Float => Some(Trap::Doubtful(FLOATS.to_owned())),
-        Use::Unclear(name) => Some(Trap::Doubtful(unclear(&name))),
+/// Whether a statement only inserts literals, as those of a dump do.
+fn has_only_literals(statement: &str) -> bool {
+    let is_insert = code(statement).next().is_some_and(|first| first.is(&["INSERT", "REPLACE"]));
+    let mut rest = code(statement).skip_while(|token| !token.is(&["VALUES", "SELECT"]));
+    let has_values = rest.next().is_some_and(|word| word.is(&["VALUES"]));
+
+    is_insert
+        && has_values
+        && rest.all(|token| {
+            let is_literal =
+                token.text.starts_with(|first: char| first.is_ascii_digit() || first == '\'');
+            is_literal || token.kind == Kind::Sign || token.is(&["NULL", "X", "TRUE", "FALSE"])
+        })
+}
+
+/// A statement that cannot be parsed has no traps. SQLite will tell what is wrong with it.
+fn traps_with(statement: &str, catalog: &Catalog) -> Vec<Trap> {
+    let read = || {
+        let arena = Bump::new();
+        let source = Source::new(statement);
+        let tree = parse(&arena, source.text())?;
+        Some(reader::read(&tree, &source, catalog, &[], Manner::AsWritten)?.findings)
     };
-    uses_in(statement, columns).into_iter().filter_map(trap).collect()
+    if has_only_literals(statement) {
+        return Vec::new();
+    }
+
+    let trap = |finding| match finding {
+        Finding::Wrong(why) => Some(Trap::Wrong(why)),
+        Finding::Doubtful(why) => Some(Trap::Doubtful(why)),
+        Finding::Float { is_plain } => is_plain.then(|| Trap::Doubtful(FLOATS.to_owned())),
+    };
+    let findings = with_stack(read).ok().flatten().flatten().unwrap_or_default();
+    findings.into_iter().filter_map(trap).collect()
 }
 
 impl Known {
@@ -163,19 +176,70 @@ impl Known {
         Ok(&mut self.catalog.insert((version, catalog)).1)
     }
 
-    fn wrapped(&mut self, sql: &Sql, statement: &str) -> rusqlite::Result<Wrapped> {
-        if !self.catalog(sql)?.has_amounts && !has_word(statement, "decimal") {
-            return Ok(Wrapped::default());
-        } else if let Some(known) = self.statements.get(statement) {
-            return Ok(known.clone());
-        }
-        let found = wrapped(statement, &self.catalog(sql)?.columns_in(sql, statement)?);
-        self.bytes += statement.len();
+    fn touches_amounts(
+        &mut self,
+        sql: &Sql,
+        statement: &str,
+        given: &[Parameter],
+    ) -> rusqlite::Result<bool> {
+        let has_decimal = given.contains(&Parameter::Decimal);
         if self.bytes > MAX_KNOWN_BYTES {
-            (self.statements, self.bytes) = (BTreeMap::new(), statement.len());
+            self.statements.clear();
+            self.bytes = 0;
         }
-        self.statements.insert(statement.to_owned(), found.clone());
-        Ok(found)
+        if !self.catalog(sql)?.has_amounts && !has_decimal && !names_decimal(statement) {
+            return Ok(false);
+        } else if let Some(known) = self.statements.get(statement) {
+            return Ok(known.has_amounts || has_decimal);
+        }
+
+        let has_amounts = self.catalog(sql)?.read_for(sql, statement)? || names_decimal(statement);
+        self.bytes += statement.len();
+        self.statements.insert(
+            statement.to_owned(),
+            KnownStatement { has_amounts, ..KnownStatement::default() },
+        );
+        Ok(has_amounts || has_decimal)
+    }
+
+    /// For a statement that [touches amounts](Self::touches_amounts). Returns `None` if SQLite has to tell what is wrong with it.
+    fn rewritten(
+        &mut self,
+        sql: &Sql,
+        mode: Mode,
+        statement: &str,
+        key: (Manner, Vec<Parameter>),
+    ) -> Result<Option<Arc<Rewritten>>, Failure> {
+        let (Some(known), Some((_, catalog))) = (self.statements.get_mut(statement), &self.catalog)
+        else {
+            return Ok(None);
+        };
+        if let Some(form) = known.forms.get(&key) {
+            known.last = Some(Arc::clone(form));
+            return Ok(known.last.clone());
+        }
+
+        let numbered = parameters::by_number(statement, key.1.len());
+        if !sql.accepts(mode, &numbered, key.1.len())? {
+            return Ok(None);
+        }
+        let rewritten = with_stack(|| Rewritten::of(&numbered, catalog, &key.1, key.0));
+        let no_thread = |_| {
+            Failure::Machine(rusqlite::Error::SqliteFailure(
+                rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_NOMEM),
+                None,
+            ))
+        };
+        let form = Arc::new(rewritten.map_err(no_thread)?.flatten().unwrap_or_else(|| Rewritten {
+            findings: vec![Finding::Doubtful(UNREADABLE.to_owned())],
+            ..Rewritten::default()
+        }));
+
+        self.bytes +=
+            key.1.len() + form.text.as_ref().map_or(0, String::len) + size_of::<Rewritten>();
+        known.forms.insert(key, Arc::clone(&form));
+        known.last = Some(form);
+        Ok(known.last.clone())
     }
 }
 
@@ -184,49 +248,88 @@ impl Sql {
     pub(crate) fn traps_of_columns(&self, statement: &str) -> rusqlite::Result<Vec<String>> {
         let mut known = self.amounts.borrow_mut();
         let catalog = known.catalog(self)?;
-        if !catalog.has_amounts {
+        if !catalog.has_amounts
+            || has_only_literals(statement)
+            || !catalog.read_for(self, statement)?
+        {
             return Ok(Vec::new());
         }
-        let reasons =
-            |traps: Vec<Trap>| traps.into_iter().map(|(Trap::Wrong(it) | Trap::Doubtful(it))| it);
+
+        let reasons = |traps: Vec<Trap>| {
+            traps.into_iter().map(|(Trap::Wrong(why) | Trap::Doubtful(why))| why)
+        };
         let of_text: Vec<_> = reasons(traps_in(statement)).collect();
-        let all = traps_with(statement, &catalog.columns_in(self, statement)?);
-        Ok(reasons(all).filter(|it| !of_text.contains(it)).collect())
+        Ok(reasons(traps_with(statement, catalog)).filter(|why| !of_text.contains(why)).collect())
     }
 
-    /// Like [`Self::with_amounts`], for a statement that has run.
-    pub(crate) fn as_it_ran<'a>(&self, statement: &'a str) -> rusqlite::Result<Cow<'a, str>> {
-        let found = self.amounts.borrow_mut().wrapped(self, statement)?;
-        Ok(found.text.map_or(statement.into(), Cow::from))
+    /// Returns the text that has last run in place of a statement.
+    pub(crate) fn as_it_ran(&self, statement: &str) -> String {
+        let known = self.amounts.borrow();
+        let last = known.statements.get(statement).and_then(|known| known.last.as_deref());
+        Rewritten::text(last, statement).to_owned()
     }
 
-    /// Returns what runs in place of a statement of a program or an operator.
-    pub(crate) fn with_amounts<'a>(
+    /// Whether a statement reads or writes rows, and SQLite can prepare it for so many values. Only such a text is parsed.
+    fn accepts(&self, mode: Mode, statement: &str, values: usize) -> Result<bool, Failure> {
+        let mut words = code(statement).filter(|word| !word.is(&[";", "EXPLAIN", "QUERY", "PLAN"]));
+        if !words.next().is_some_and(|word| word.is(&OF_ROWS)) {
+            return Ok(false);
+        }
+
+        let prepared = self.guarded(mode, |db| Ok(db.prepare(statement)?.parameter_count()));
+        self.guard().touched.clear();
+        match prepared {
+            Ok(count) => Ok(count == values),
+            Err(Failure::Rejected { .. }) => Ok(false),
+            Err(failure @ (Failure::TimeIsOver | Failure::Machine(_))) => Err(failure),
+        }
+    }
+
+    fn has_edition(&self) -> bool {
+        // Older tables lack the column.
+        let edition = self.own("SELECT 1 FROM outrigger_facts WHERE edition NOT NULL");
+        edition.and_then(|mut select| select.exists([])).unwrap_or(false)
+    }
+
+    /// Returns what runs in place of a statement of a program or an operator. `given` describes its values.
+    pub(crate) fn with_amounts(
         &self,
         mode: Mode,
-        statement: &'a str,
-    ) -> Result<Cow<'a, str>, Failure> {
+        statement: &str,
+        has_decimal: bool,
+        given: impl FnOnce() -> Vec<Parameter>,
+    ) -> Result<Option<Arc<Rewritten>>, Failure> {
         if mode == Mode::Migration || !mode.has_rules_of(EDITIONS_LEVEL, self.level.get()) {
-            return Ok(statement.into());
+            return Ok(None);
         }
         let mut known = self.amounts.borrow_mut();
         // Commands run in the connection that writes, which forgets its catalog at each change of the schema.
-        let is_plain = mode == Mode::Command
+        let lacks_amounts = mode == Mode::Command
             && known.catalog.as_ref().is_some_and(|(_, catalog)| !catalog.has_amounts);
-        if is_plain && !has_word(statement, "decimal") {
-            return Ok(statement.into());
+        if lacks_amounts && !has_decimal && !names_decimal(statement) {
+            return Ok(None);
         }
-        let found = known.wrapped(self, statement);
-        let Wrapped { text, doubt } = found.map_err(Failure::Machine)?;
-        if let Some(doubt) = doubt {
-            // Older tables lack the column.
-            let edition = self.own("SELECT 1 FROM outrigger_facts WHERE edition NOT NULL");
-            if edition.and_then(|mut it| it.exists([])).unwrap_or(false) {
-                return Err(rejected(doubt));
+        let given = given();
+        if !known.touches_amounts(self, statement, &given).map_err(Failure::Machine)? {
+            return Ok(None);
+        }
+
+        let has_edition = self.has_edition();
+        let has_level = mode.has_rules_of(AMOUNTS_LEVEL, self.level.get());
+        let manner = if has_edition && has_level { Manner::Exact } else { Manner::Compared };
+        let rewritten = known.rewritten(self, mode, statement, (manner, given))?;
+
+        for finding in rewritten.iter().flat_map(|rewritten| &rewritten.findings) {
+            let (why, refusal) = match finding {
+                Finding::Wrong(why) | Finding::Doubtful(why) => (&**why, Some(&**why)),
+                Finding::Float { is_plain } => (FLOATS, is_plain.then_some(NEEDS_LEVEL)),
+            };
+            if let Some(refusal) = refusal.filter(|_| has_edition) {
+                return Err(rejected(refusal));
             } else if mode != Mode::Operator {
-                advice::warn_once(&format!("in a statement of the program, {doubt}"));
+                advice::warn_once(&format!("in a statement of the program, {why}"));
             }
         }
-        Ok(text.map_or(statement.into(), Cow::from))
+        Ok(rewritten)
     }
 }

@@ -1,6 +1,7 @@
 //! Gives SQL the time, the caller and the random numbers of the entry, and the pure functions that our SQLite lacks.
 
 mod decimal;
+mod exact;
 mod letters;
 mod math;
 mod regexp;
@@ -9,13 +10,14 @@ use std::borrow::Cow;
 use std::cell::{Cell, OnceCell};
 use std::sync::{Arc, Mutex};
 
-use protocol::internal::{EDITIONS_LEVEL, ORDINARY_SQL_LEVEL};
+use protocol::internal::{AMOUNTS_LEVEL, EDITIONS_LEVEL, ORDINARY_SQL_LEVEL};
 use protocol::level::{Level, SOUND_TABLES};
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Error, ErrorCode, Result, params_from_iter};
 use xxhash_rust::xxh3::xxh3_64;
 
+pub(super) use self::decimal::is_number;
 use super::guard::{Guard, Mode, NEEDS_LEVEL};
 use super::values::MAX_VALUE_BYTES;
 use crate::mutex::locked;
@@ -46,14 +48,22 @@ const PURE: FunctionFlags = FunctionFlags::SQLITE_UTF8
     .union(FunctionFlags::SQLITE_DETERMINISTIC);
 
 /// The levels that have added pure functions, each with the error of a statement that uses one too early.
-const LEVELS: [(Level, &str); 2] = [
+const LEVELS: [(Level, &str); 3] = [
     (ORDINARY_SQL_LEVEL, NEEDS_LEVEL),
     (
         EDITIONS_LEVEL,
         "this SQL needs level 13: upgrade all nodes, and release the level if you hold it",
     ),
+    (
+        AMOUNTS_LEVEL,
+        "this SQL needs level 14: upgrade all nodes, and release the level if you hold it",
+    ),
 ];
 const OR_TEXT: &str = "decimal_or_text";
+/// The aggregates of level 14, each with whether it gives the mean.
+const TOTALS: [(&str, bool); 2] = [("outrigger_sum", false), ("outrigger_avg", true)];
+/// Begins the error of a function that blames a value, and not the statement. The library passes on only the text of an error.
+const INVALID: &str = "invalid value: ";
 
 /// A function that depends only on its arguments.
 struct Pure {
@@ -72,7 +82,9 @@ fn pure(
 }
 
 fn pure_of(level: Level) -> Vec<Pure> {
-    if level == EDITIONS_LEVEL {
+    if level == AMOUNTS_LEVEL {
+        return exact::all();
+    } else if level == EDITIONS_LEVEL {
         return decimal::that_round().into_iter().chain(letters::all()).collect();
     }
     math::all().chain(decimal::all()).chain([regexp::function()]).collect()
@@ -87,7 +99,11 @@ fn add_those_of(level: Level, db: &Connection) -> Result<()> {
     for Pure { name, arguments, call } in pure_of(level) {
         db.create_scalar_function(name, arguments, PURE, move |it| call(it))?;
     }
-    if level == EDITIONS_LEVEL {
+    if level == AMOUNTS_LEVEL {
+        let add =
+            |(name, is_mean)| db.create_window_function(name, 1, PURE, exact::Total { is_mean });
+        return TOTALS.into_iter().try_for_each(add);
+    } else if level == EDITIONS_LEVEL {
         return db.create_collation(OR_TEXT, decimal::compare_or_text);
     }
     db.create_window_function("decimal_sum", 1, PURE, decimal::Sum)?;
@@ -96,7 +112,9 @@ fn add_those_of(level: Level, db: &Connection) -> Result<()> {
 
 fn remove_those_of(level: Level, db: &Connection) -> Result<()> {
     pure_of(level).iter().try_for_each(|it| db.remove_function(it.name, it.arguments))?;
-    if level == EDITIONS_LEVEL {
+    if level == AMOUNTS_LEVEL {
+        return TOTALS.into_iter().try_for_each(|(name, _)| db.remove_function(name, 1));
+    } else if level == EDITIONS_LEVEL {
         return db.remove_collation(OR_TEXT);
     }
     db.remove_function("decimal_sum", 1)?;
@@ -119,6 +137,16 @@ pub(super) fn needed_level(error: &str, mode: Mode, now: Level) -> Option<&'stat
     LEVELS.iter().find(|it| !mode.has_rules_of(it.0, now) && has_it(it.0)).map(|it| it.1)
 }
 
+/// Returns the reason of an error that blames a value.
+///
+/// Outside of a trigger, SQL cannot raise an error. So the dialect of SQLAlchemy gives its reason to a function of JSON
+/// as a path, which fails on nodes of all releases.
+pub(super) fn invalid_value(error: &str) -> Option<String> {
+    let path = error.strip_prefix("bad JSON path: '").and_then(|rest| rest.strip_suffix('\''));
+    let text = path.map_or(error.to_owned(), |path| path.replace("''", "'"));
+    text.strip_prefix(INVALID).map(str::to_owned)
+}
+
 fn error(text: impl Into<String>) -> Error {
     Error::UserFunctionError(text.into().into())
 }
@@ -138,7 +166,7 @@ pub(crate) struct Functions {
     originals: Arc<Mutex<Originals>>,
     declared: Cell<Option<Manner>>,
     /// For each of [`LEVELS`]. Below it, what writes must fail at its functions, as on a node that lacks them.
-    has_pure: [Cell<bool>; 2],
+    has_pure: [Cell<bool>; 3],
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -169,7 +197,7 @@ impl Functions {
             guard: Arc::clone(guard),
             originals,
             declared: Cell::new(None),
-            has_pure: [true; 2].map(Cell::new),
+            has_pure: [true; 3].map(Cell::new),
         };
         add_pure(db)?;
         functions.declare(db, Manner::Constant).map(|()| functions)

@@ -1,7 +1,7 @@
 //! A connection to the database, for the statements of the node and those of a program.
 //!
 //! `guard`, `functions`, `secret`, `values` and `parameters` make a statement do the same on all copies, and `writes` notes it
-//! for them. `amounts` lets decimals compare as numbers. `tokens` reads its text, `advice` corrects the SQL of other databases, and `alarm` and `disk` set its limits.
+//! for them. `amounts` makes it exact for decimals. `tokens` reads its text, `advice` corrects the SQL of other databases, and `alarm` and `disk` set its limits.
 
 pub(super) mod advice;
 mod alarm;
@@ -42,6 +42,7 @@ use serde_json::value::RawValue;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 use self::alarm::Alarm;
+use self::amounts::{Parameter, Rewritten};
 use self::counters::SameRowid;
 pub(super) use self::disk::{FILE, free_bytes};
 use self::functions::Functions;
@@ -119,6 +120,15 @@ pub(crate) enum Failure {
     TimeIsOver,
     /// The disk, the memory or the file of this node.
     Machine(Error),
+}
+
+/// A statement as a program sends it.
+#[derive(Clone, Copy)]
+pub(super) struct Asked<'a> {
+    pub(super) text: &'a str,
+    pub(super) values: &'a [&'a RawValue],
+    /// Whether the program converts the columns that the answer lists as `amounts`.
+    pub(super) takes_amounts: bool,
 }
 
 /// The answer to a statement, as members of a JSON object.
@@ -371,6 +381,11 @@ impl Sql {
                 {
                     Failure::Rejected { kind: INVALID_VALUE, code: extended, detail }
                 }
+                Some((ErrorCode::Unknown, code))
+                    if let Some(detail) = functions::invalid_value(&detail) =>
+                {
+                    Failure::Rejected { kind: INVALID_VALUE, code, detail }
+                }
                 // The pages are sound, or their checksums would have told.
                 Some((_, code @ libsqlite3_sys::SQLITE_CORRUPT_VTAB)) => {
                     Failure::Rejected { kind: OTHER, code, detail: SEARCH_DIFFERS.to_owned() }
@@ -428,6 +443,16 @@ impl Sql {
         values: &[&RawValue],
         writes: &mut Xxh3,
     ) -> Result<Vec<u8>, Failure> {
+        self.asked_statement(mode, Asked { text, values, takes_amounts: true }, writes)
+    }
+
+    /// Like [`Self::statement`], for a program that may expect numbers where it would now get amounts.
+    pub(super) fn asked_statement(
+        &self,
+        mode: Mode,
+        Asked { text, values: given, takes_amounts }: Asked<'_>,
+        writes: &mut Xxh3,
+    ) -> Result<Vec<u8>, Failure> {
         let convert = |(number, it): (u32, &&RawValue)| {
             values::from_json(it).map_err(|error| Failure::Rejected {
                 kind: INVALID_VALUE,
@@ -435,7 +460,7 @@ impl Sql {
                 detail: format!("value {number}: {error}"),
             })
         };
-        let values = (1..).zip(values).map(convert).collect::<Result<Vec<Value>, _>>()?;
+        let values = (1..).zip(given).map(convert).collect::<Result<Vec<Value>, _>>()?;
         let is_ordinary = self.is_ordinary(mode);
         let has_many = text.matches(';').count() > MAX_SEMICOLONS
             && (!is_ordinary || code(text).filter(|it| it.is(&[";"])).count() > MAX_SEMICOLONS);
@@ -450,7 +475,21 @@ impl Sql {
         {
             return Ok(NO_ROWS.into());
         }
-        let text = &*self.with_amounts(mode, text)?;
+
+        let pairs = given.iter().zip(&values);
+        let has_decimal = pairs.clone().any(|(json, value)| values::is_decimal(json, value));
+        let describe = |(json, value): (&&RawValue, _)| {
+            if values::is_decimal(json, value) { Parameter::Decimal } else { Parameter::of(value) }
+        };
+        let rewritten =
+            self.with_amounts(mode, text, has_decimal, || pairs.map(describe).collect())?;
+        let change_of_type =
+            rewritten.as_ref().and_then(|rewritten| rewritten.change_of_type.as_ref());
+        if let Some(why) = change_of_type.filter(|_| !takes_amounts) {
+            return Err(rejected(why));
+        }
+        let text = Rewritten::text(rewritten.as_deref(), text);
+
         let mut journal = self.journal.borrow_mut();
         // Only a command that each copy runs must draw numbers that follow from its entry.
         self.guard().secret = (journal.is_some() || mode != Mode::Command).then(Secret::default);
@@ -464,6 +503,11 @@ impl Sql {
             }
             Err(Failure::Rejected { detail, .. }) if is_ordinary => advice::add(detail, text),
             Ok(_) | Err(_) => {}
+        }
+        if let (Ok(json), Some(rewritten)) = (&mut outcome, &rewritten)
+            && !rewritten.computed.is_empty()
+        {
+            write!(json, r#","amounts":{:?}"#, rewritten.computed).expect("memory can be written");
         }
         let Some(Written { changes, code, checksum, counters, key }) = written else {
             return outcome;

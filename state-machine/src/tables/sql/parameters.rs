@@ -5,7 +5,7 @@
 //! `SELECT $2, ?1`. So the text is changed.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 const SIGNS: &[u8] = b"$:@";
@@ -28,6 +28,26 @@ pub(crate) fn by_number(text: &str, values: usize) -> Cow<'_, str> {
         }
     }
     (changed + &text[done..]).into()
+}
+
+/// Returns the statement with the number that SQLite gives each parameter, such as `?2` for the second `?`.
+pub(super) fn all_numbered(text: &str) -> String {
+    let mut numbered = String::with_capacity(text.len());
+    let mut done = 0;
+    let mut names = BTreeMap::new();
+    let mut count = 0_usize;
+
+    for place in places(text) {
+        let number = match &text[place.clone()] {
+            "?" => count + 1,
+            name if name.starts_with('?') => name[1..].parse().unwrap_or(0),
+            name => *names.entry(name).or_insert(count + 1),
+        };
+        count = count.max(number).min(usize::MAX - 1);
+        numbered.extend([&text[done..place.start], &format!("?{number} ")]);
+        done = place.end;
+    }
+    numbered + &text[done..]
 }
 
 /// Whether each value has one name, and the numbers of the names rise. Then SQLite's order is the

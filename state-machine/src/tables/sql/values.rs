@@ -9,6 +9,8 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::Xxh3;
 
+use super::functions::is_number;
+
 /// Longest text, blob or row (8 MiB).
 pub(crate) const MAX_VALUE_BYTES: usize = 8 << 20;
 /// JavaScript reads all integers up to this one exactly.
@@ -20,6 +22,8 @@ pub(crate) enum ValueError {
     Integer,
     #[error("NaN is no value of SQL; use NULL")]
     NotANumber,
+    #[error("a decimal has to be a finite number, such as 12.50")]
+    Decimal,
     #[error("it must be null, a boolean, a number, valid text or bytes")]
     Type,
     #[error("it is text, but not UTF-8. Read it with CAST(… AS BLOB)")]
@@ -32,6 +36,8 @@ enum Special {
     Int(String),
     Float(String),
     Base64(String),
+    /// A text that the program means as an amount.
+    Decimal(String),
 }
 
 pub(crate) fn from_json(json: &RawValue) -> Result<Value, ValueError> {
@@ -53,6 +59,8 @@ pub(crate) fn from_json(json: &RawValue) -> Result<Value, ValueError> {
             match serde_json::from_str(text).or(Err(ValueError::Type))? {
                 Special::Int(text) => integer(&text),
                 Special::Float(text) => real(&text),
+                Special::Decimal(text) if is_number(&text) => Ok(Value::Text(text)),
+                Special::Decimal(_) => Err(ValueError::Decimal),
                 Special::Base64(text) => {
                     BASE64_STANDARD.decode(text).map(Value::Blob).or(Err(ValueError::Type))
                 }
@@ -61,6 +69,11 @@ pub(crate) fn from_json(json: &RawValue) -> Result<Value, ValueError> {
         text if text.contains(['.', 'e', 'E']) => real(text),
         text => integer(text),
     }
+}
+
+/// Whether the value that [`from_json`] has read from this JSON is an amount. No other object gives a text.
+pub(super) fn is_decimal(json: &RawValue, value: &Value) -> bool {
+    matches!(value, Value::Text(_)) && !json.get().starts_with('"')
 }
 
 pub(crate) fn write_json(json: &mut Vec<u8>, value: ValueRef<'_>) -> Result<(), ValueError> {

@@ -65,8 +65,8 @@ impl Rules for Script {
         };
         let (mut result, mut changes) = (json!({ "rows": [], "columns": [] }), 0);
         for statement in &all {
-            let ask: Box<RawValue> =
-                to_raw_value(&json!({ "sql": statement })).expect("strings can be encoded");
+            let ask: Box<RawValue> = to_raw_value(&json!({ "sql": statement, "amounts": true }))
+                .expect("strings can be encoded");
             let answer: Value = serde_json::from_slice(&[b"{", &reply(&ask)[..], b"}"].concat())
                 .unwrap_or_default();
             if let [Some(kind), Some(detail)] =

@@ -22,8 +22,8 @@ use super::workflows::{self, Agent};
 use super::{MAX_DETAIL_BYTES, NewEffect, Sizes, effect_keys};
 use crate::machine::Position;
 use crate::tables::sql::{
-    CONSTRAINT, Counters, Failure, INVALID_VALUE, Journal, LAST_ROWID, MAX_RUN_BYTES, Mode, Sql,
-    Words, rejected, values,
+    Asked, CONSTRAINT, Counters, Failure, INVALID_VALUE, Journal, LAST_ROWID, MAX_RUN_BYTES, Mode,
+    Sql, Words, rejected, values,
 };
 
 /// Time for a query.
@@ -164,6 +164,9 @@ pub(crate) enum End {
     Failed(String),
 }
 
+/// An idempotency key keeps them with its refusal.
+const MAX_ATTRIBUTES_BYTES: usize = 16 << 10;
+
 /// What a program says during a run: a request, a list of requests, or how the run has ended. A value can follow a list.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -176,6 +179,8 @@ pub(crate) struct Said {
     pub(crate) kind: Option<String>,
     /// See [`Remarks::refusal_data`].
     pub(crate) data: Option<Box<RawValue>>,
+    /// Of the refusal, for the client.
+    pub(crate) attributes: Option<Box<RawValue>>,
     pub(crate) error: Option<String>,
 }
 
@@ -192,10 +197,19 @@ impl Said {
         let end_with = |value| End::Value(Box::<str>::from(value).into_string().into());
         Err(match self {
             Self { error: Some(error), .. } => End::Raised(error),
-            Self { refused: Some(mut detail), kind, .. } => {
+            Self { refused: Some(_), attributes: Some(json), .. }
+                if json.get().len() > MAX_ATTRIBUTES_BYTES =>
+            {
+                let most = MAX_ATTRIBUTES_BYTES >> 10;
+                End::Failed(format!("the attributes of its refusal have more than {most} KiB"))
+            }
+            Self { refused: Some(mut detail), kind, attributes, .. } => {
                 detail.truncate(detail.floor_char_boundary(MAX_DETAIL_BYTES));
                 let kind = kind.filter(|it| tables::is_name(it));
-                End::Refused(Refusal::new(kind.as_deref().unwrap_or("Refused"), detail))
+                let mut refusal = Refusal::new(kind.as_deref().unwrap_or("Refused"), detail);
+                let object = attributes.filter(|json| json.get().starts_with('{'));
+                refusal.attributes = object.map(|json| json.get().to_owned());
+                End::Refused(refusal)
             }
             Self { ask: Some(ask), value, .. } if ask.get().starts_with('[') => {
                 let asks: Vec<_> = serde_json::from_str(ask.get()).unwrap_or_default();
@@ -250,7 +264,7 @@ impl Rules for OneRequest {
 /// Returns the members of the request that begins a run.
 pub(crate) fn request(run: &Run<'_>) -> Vec<u8> {
     let json = serde_json::to_vec(run).expect("strings and numbers can be encoded");
-    [br#""op":"run","lists":true,"#, &json[1..json.len() - 1]].concat()
+    [br#""op":"run","lists":true,"amounts":true,"#, &json[1..json.len() - 1]].concat()
 }
 
 /// A request of the program. Untagged enums cannot hold raw JSON.
@@ -260,6 +274,9 @@ struct Ask<'a> {
     sql: Option<String>,
     #[serde(borrow, default)]
     values: Vec<&'a RawValue>,
+    /// See [`Asked::takes_amounts`].
+    #[serde(default)]
+    amounts: bool,
     timer: Option<String>,
     after_ms: Option<u64>,
     cancel: Option<String>,
@@ -460,7 +477,8 @@ impl<'a> Answers<'a> {
         if let Some(text) = &ask.sql {
             let mode = if is_query { Mode::Query } else { Mode::Command };
             let began = Instant::now();
-            let rows = self.sql.statement(mode, text, &ask.values, &mut self.writes);
+            let asked = Asked { text, values: &ask.values, takes_amounts: ask.amounts };
+            let rows = self.sql.asked_statement(mode, asked, &mut self.writes);
             self.stopwatch.note(text, &ask.values, began.elapsed());
             return rows;
         }

@@ -84,11 +84,11 @@ impl Stopwatch {
 
 fn plan_of(sql: &Sql, text: &str, values: &[Value]) -> rusqlite::Result<Vec<String>> {
     let has_plan = |it: &&str| tokens::code(it).next().is_some_and(|first| first.is(&WITH_PLAN));
-    let Some(text) = tokens::statements(text).next().filter(has_plan) else {
+    let text = sql.as_it_ran(text);
+    let Some(text) = tokens::statements(&text).next().filter(has_plan) else {
         return Ok(Vec::new());
     };
-    let text = sql.as_it_ran(text)?;
-    let numbered = parameters::by_number(&text, values.len());
+    let numbered = parameters::by_number(text, values.len());
     let mut statement = sql.db.prepare(&format!("EXPLAIN QUERY PLAN {numbered}"))?;
     let rows = statement.query_map(params_from_iter(values), |row| {
         Ok((row.get::<_, i64>(0)?, row.get::<_, i64>(1)?, row.get::<_, String>(3)?))

@@ -31,6 +31,10 @@ pub(super) struct Catalog {
     pub(super) tables: BTreeMap<String, Table>,
     /// The last number that each sequence has given out.
     pub(super) sequences: BTreeMap<String, i64>,
+    /// The `INCREMENT BY` of each sequence for which that is not 1.
+    pub(super) steps: BTreeMap<String, String>,
+    /// The name of each trigger, with its table.
+    pub(super) triggers: Vec<(String, String)>,
     types: BTreeMap<String, Type>,
 }
 
@@ -95,6 +99,12 @@ impl Catalog {
             return self.add_table(rest).ok_or(Unusable::Foreign);
         } else if skip(rest, "ALTER TABLE") {
             self.alter_table(rest);
+        } else if skip(rest, "CREATE SEQUENCE") || skip(rest, "CREATE UNLOGGED SEQUENCE") {
+            if let Some((name, _)) = take_name(rest) {
+                self.note_step(name, rest);
+            }
+        } else if skip(rest, "CREATE TRIGGER") || skip(rest, "CREATE CONSTRAINT TRIGGER") {
+            self.note_trigger(rest);
         } else if skip(rest, "CREATE DOMAIN") || skip(rest, "CREATE TYPE") {
             if let Some((name, _)) = take_name(rest).filter(|_| skip(rest, "AS")) {
                 self.types.insert(name, self.type_of(rest));
@@ -188,9 +198,25 @@ impl Catalog {
             self.tables.get_mut(&take_name(rest)?.0)?.parent = Some(table);
         } else if skip(rest, "ALTER COLUMN") {
             let (name, sequence) = (&rest.first()?.text, sequence_in(rest)?);
+            self.note_step(sequence.clone(), rest);
             let columns = &mut self.tables.get_mut(&table)?.columns;
             columns.iter_mut().find(|it| it.name == *name)?.sequence = Some(sequence);
         }
+        Some(())
+    }
+
+    fn note_step(&mut self, sequence: String, options: &[Token]) {
+        let mut after = options.iter().skip_while(|token| !token.is(&["INCREMENT"]));
+        if let Some(step) = after.nth(2).filter(|step| step.text != "1") {
+            self.steps.insert(sequence, step.text.clone());
+        }
+    }
+
+    fn note_trigger(&mut self, tokens: &[Token]) -> Option<()> {
+        let (name, rest) = tokens.split_first()?;
+        let at = rest.iter().position(|token| token.is(&["ON"]))?;
+        let (table, _) = take_name(&mut &rest[at + 1..])?;
+        self.triggers.push((name.text.clone(), table));
         Some(())
     }
 

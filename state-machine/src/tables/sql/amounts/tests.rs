@@ -1,8 +1,12 @@
+mod spelling;
+
 use proptest::prelude::*;
+use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::*;
+use crate::tables::sql::Asked;
 
 const ACCOUNTS: &str = "
     CREATE TABLE a (name TEXT, balance TEXT COLLATE decimal, n INTEGER);
@@ -15,18 +19,36 @@ fn with_accounts(test: impl FnOnce(&Sql)) {
     test(&sql);
 }
 
-fn answer(sql: &Sql, statement: &str) -> Value {
-    match sql.statement(Mode::Command, statement, &[], &mut Xxh3::new()) {
+fn with_edition(test: impl FnOnce(&Sql)) {
+    with_accounts(|sql| {
+        sql.db.execute_batch("CREATE TABLE outrigger_facts AS SELECT 2027 AS edition").unwrap();
+        test(sql);
+    });
+}
+
+fn asked(sql: &Sql, text: &str, values: &[Value], takes_amounts: bool) -> Value {
+    let values: Vec<_> = values.iter().map(|value| to_raw_value(value).unwrap()).collect();
+    let values: Vec<&RawValue> = values.iter().map(|value| &**value).collect();
+    let asked = Asked { text, values: &values, takes_amounts };
+    match sql.asked_statement(Mode::Command, asked, &mut Xxh3::new()) {
         Ok(members) => serde_json::from_slice(&[b"{", &members[..], b"}"].concat()).unwrap(),
-        Err(Failure::Rejected { detail, .. }) => json!({ "rows": detail }),
-        Err(Failure::TimeIsOver | Failure::Machine(_)) => panic!("{statement}"),
+        Err(Failure::Rejected { kind, detail, .. }) => json!({ "rows": detail, "kind": kind }),
+        Err(Failure::TimeIsOver | Failure::Machine(_)) => panic!("{text}"),
     }
+}
+
+fn answer(sql: &Sql, statement: &str) -> Value {
+    asked(sql, statement, &[], true)
+}
+
+fn rows_with(sql: &Sql, statement: &str, values: &[Value]) -> String {
+    asked(sql, statement, values, true)["rows"].to_string().replace(['[', ']', '"'], "")
 }
 
 /// `SUB` stands for the balance less 20.
 fn rows(sql: &Sql, statement: &str) -> String {
     let statement = statement.replace("SUB", "decimal_sub(balance, 20)");
-    answer(sql, &statement)["rows"].to_string().replace(['[', ']', '"'], "")
+    rows_with(sql, &statement, &[])
 }
 
 #[test]
@@ -148,11 +170,10 @@ fn column_of_amounts_keeps_its_order_within_an_expression() {
         }
         sql.db.execute_batch("CREATE TABLE outrigger_facts AS SELECT 2027 AS edition").unwrap();
         for (statement, expected) in [
-            ("SELECT sum(balance) FROM a", FLOATS),
-            ("UPDATE a SET balance = balance - 1", FLOATS),
+            ("SELECT sum(balance) FROM a", "2588.70"),
             ("SELECT sum(balance) FROM limits", "7"),
             ("SELECT CAST(balance AS REAL) * 2 AS balance FROM a WHERE n = 4", "-41.0"),
-            ("SELECT (SELECT max(balance) > 9 FROM limits) FROM a", &unclear("balance")),
+            ("SELECT (SELECT max(balance) > 9 FROM limits) FROM a", "0,0,0,0"),
             ("SELECT (SELECT balance > 9 FROM limits) FROM a LIMIT 1", "0"),
         ] {
             assert_eq!(rows(sql, statement), expected, "{statement}");
@@ -221,14 +242,231 @@ fn indexes_on_expressions_are_still_used() {
 }
 
 #[test]
-fn float_is_refused_only_with_the_edition() {
+fn arithmetic_is_exact_with_the_edition_from_level_14_on() {
+    let statements = ["SELECT SUB * 2 FROM a LIMIT 1", "SELECT round(sum(balance), 1) FROM a"];
     with_accounts(|sql| {
-        let floats =
-            ["SELECT SUB * 2 FROM a LIMIT 1", "SELECT round(decimal_sum(balance), 1) FROM a"];
-        assert_eq!(floats.map(|it| rows(sql, it)), ["-21.8", "2588.7"]);
-        sql.db.execute_batch("CREATE TABLE outrigger_facts AS SELECT 2027 AS edition").unwrap();
-        assert_eq!(floats.map(|it| rows(sql, it)), [FLOATS; 2]);
+        assert_eq!(
+            statements
+                .map(|statement| answer(sql, &statement.replace("SUB", "balance"))["rows"].clone()),
+            [json!([[18.2]]), json!([[2588.7]])]
+        );
+    });
+    with_edition(|sql| {
+        assert_eq!(statements.map(|statement| rows(sql, statement)), ["-21.80", "2588.7"]);
         assert_eq!(rows(sql, "SELECT CAST(SUB AS REAL) * 2 FROM a LIMIT 1"), "-21.8");
+
+        sql.level.set(EDITIONS_LEVEL);
+        assert_eq!(statements.map(|statement| rows(sql, statement)), [NEEDS_LEVEL; 2]);
+        assert_eq!(rows(sql, "UPDATE a SET balance = SUB WHERE SUB > n * 30 RETURNING n"), "2,3");
+    });
+}
+
+#[test]
+fn parameter_is_an_amount_for_each_program_and_level() {
+    with_accounts(|sql| {
+        let guard = "UPDATE a SET balance = decimal_sub(balance, ?1) WHERE ?1 > 0 AND balance >= ?1 RETURNING n";
+        for level in [EDITIONS_LEVEL, AMOUNTS_LEVEL] {
+            sql.level.set(level);
+            assert_eq!(rows_with(sql, guard, &[json!({"decimal": "-5"})]), "");
+            assert_eq!(rows_with(sql, guard, &[json!("-5")]), "");
+            assert_eq!(rows_with(sql, guard, &[json!("1000")]), "3");
+            assert_eq!(rows_with(sql, "SELECT ? > 9", &[json!({"decimal": "8.5"})]), "0");
+            // It has no amount, so it keeps the rules of SQLite.
+            assert_eq!(rows_with(sql, "SELECT ? > 9", &[json!("8.5")]), "1");
+        }
+    });
+}
+
+#[test]
+fn wrong_value_is_refused_with_what_to_write() {
+    with_edition(|sql| {
+        let store = "UPDATE a SET balance = ? WHERE n = 1 RETURNING balance";
+        let subtract = "SELECT balance - ? FROM a WHERE n = 1";
+        for (statement, value, kind, expected) in [
+            (store, json!(""), "InvalidValue", "the amount a.balance has to be a number"),
+            (store, json!("1,000.50"), "InvalidValue", "and not \"1,000.50\""),
+            (store, json!("{\"a\": 1}"), "InvalidValue", "has to be a number"),
+            (store, json!({"base64": "MQ=="}), "InvalidValue", "and not bytes"),
+            (store, json!({"float": "Infinity"}), "InvalidValue", "has to be a number"),
+            (store, json!({"decimal": "NaN"}), "InvalidValue", "a finite number"),
+            (subtract, json!("abc"), "InvalidValue", "an amount has to be a number"),
+            (subtract, json!(0.1), "SqlError", "Pass a Decimal"),
+            ("SELECT n FROM a WHERE balance >= ?", json!("abc"), "InvalidValue", "to be a number"),
+            ("SELECT balance * (?1 / 100) FROM a", json!("7"), "SqlError", "no certain type"),
+            ("SELECT balance * (? ->> 'a') FROM a", json!("{}"), "SqlError", "CAST(… AS NUMERIC)"),
+            ("SELECT balance / ? FROM a", json!(0), "SqlError", "division by zero"),
+            ("UPDATE a SET balance = n / ?", json!(0), "SqlError", "division by zero"),
+            ("SELECT power(balance, ?) FROM a", json!(2), "SqlError", "computes with floats"),
+            (
+                "SELECT count(*) OVER (ORDER BY balance RANGE ? PRECEDING) FROM a",
+                json!(1),
+                "SqlError",
+                "ROWS or GROUPS",
+            ),
+        ] {
+            let found = asked(sql, statement, std::slice::from_ref(&value), true);
+            let detail = found["rows"].as_str().unwrap_or_default();
+            assert!(
+                found["kind"] == kind && detail.contains(expected),
+                "{statement} {value}: {found}"
+            );
+        }
+        for (value, expected) in [
+            (json!(null), "null"),
+            (json!(19.99), "19.99"),
+            (json!(" +1e3"), "1000"),
+            (json!("-0.00"), "0.00"),
+        ] {
+            assert_eq!(rows_with(sql, store, &[value]), expected);
+        }
+    });
+}
+
+#[test]
+fn result_that_was_a_number_becomes_a_text_only_for_a_program_that_asks() {
+    with_edition(|sql| {
+        let renamed = "SELECT 1, sum(x) FROM (SELECT balance AS x FROM a)";
+        let found = asked(sql, renamed, &[], true);
+        assert_eq!([&found["rows"], &found["amounts"]], [&json!([[1, "2588.70"]]), &json!([1])]);
+
+        for statement in [renamed, "SELECT CAST(balance AS NUMERIC) FROM a"] {
+            let refusal = asked(sql, statement, &[], false)["rows"].to_string();
+            assert!(refusal.contains("Write decimal(…) around it"), "{refusal}");
+        }
+        for (statement, expected) in [
+            ("SELECT decimal(sum(x)) FROM (SELECT balance AS x FROM a)", json!("2588.70")),
+            ("SELECT sum(balance) FROM a", json!("2588.70")),
+            ("SELECT coalesce(sum(balance), 0) FROM a WHERE 0", json!("0")),
+            ("SELECT coalesce(max(balance), 0) FROM a WHERE 0", json!(0)),
+            (
+                "SELECT json_array(x + 1) FROM (SELECT balance AS x FROM a WHERE n = 1)",
+                json!("[10.10]"),
+            ),
+            ("SELECT CAST(decimal_div(balance, 2) AS INTEGER) FROM a WHERE n = 1", json!(4)),
+            ("SELECT CAST(balance / 2 AS INTEGER) FROM a WHERE n = 1", json!(5)),
+            ("SELECT decimal_add(balance, n / 2.0) FROM a WHERE n = 1", json!("9.60")),
+        ] {
+            assert_eq!(
+                asked(sql, statement, &[], false)["rows"],
+                json!([[expected]]),
+                "{statement}"
+            );
+        }
+    });
+}
+
+/// SQLite itself is the judge: these statements give the same for any numbers.
+#[test]
+fn names_of_columns_and_numbers_of_parameters_stay() {
+    with_edition(|sql| {
+        for statement in [
+            "SELECT balance+?, COUNT( * ), a.Name, (n), n  IS DISTINCT FROM 1, n!=2 /* why */, 'a''b' FROM a LIMIT ?, 1",
+            "SELECT *, \"max( n )\" + ?2 FROM (SELECT max( n ), -balance, name COLLATE NOCASE FROM a WHERE n > ?1)",
+            "SELECT balance + :x \"a \"\"b\", :y, :x FROM a UNION SELECT n, 1, 2 FROM a ORDER BY 1",
+            "UPDATE a SET n = n + @a WHERE balance + 1 > @b RETURNING *, balance * 2, [name]",
+        ] {
+            let expected: Vec<_> =
+                sql.db.prepare(statement).unwrap().column_names().map(str::to_owned).collect();
+            let found = asked(sql, statement, &[json!(0), json!(1)], true);
+            assert_eq!(found["columns"], json!(expected), "{found}");
+        }
+        let page = "SELECT n FROM a ORDER BY balance + 1 LIMIT ?, ?";
+        assert_eq!(rows_with(sql, page, &[json!(1), json!(2)]), "1,2");
+    });
+}
+
+#[test]
+fn comparison_with_an_indexed_amount_uses_its_index() {
+    with_edition(|sql| {
+        sql.db
+            .execute_batch(
+                "CREATE INDEX amounts ON a (balance); CREATE INDEX counts ON a (n);
+                 CREATE INDEX debts ON a (name) WHERE balance < 0.5;
+                 CREATE INDEX sums ON a (CAST(decimal_add(balance, n) AS TEXT) COLLATE decimal)",
+            )
+            .unwrap();
+        for (condition, index) in [
+            ("balance >= ?1", "amounts"),
+            ("?1 < balance", "amounts"),
+            ("balance = ?1 * 1.5", "amounts"),
+            ("balance BETWEEN ?1 AND ?1 + 100.25", "amounts"),
+            ("balance IN (?1, 7, 0.1)", "amounts"),
+            ("balance IN (SELECT value FROM json_each(json_array(?1)))", "amounts"),
+            ("balance > (SELECT avg(balance) - ?1 FROM a)", "amounts"),
+            ("n = ?1", "counts"),
+            ("n > decimal_mul(?1, 100)", "counts"),
+            ("name = ?1 AND balance < 0.5", "debts"),
+            ("balance + n > ?1", "sums"),
+        ] {
+            for value in [json!({"decimal": "9.1"}), json!("9.1"), json!(9)] {
+                let explain = format!("EXPLAIN QUERY PLAN SELECT name FROM a WHERE {condition}");
+                let plan = rows_with(sql, &explain, &[value]);
+                assert!(plan.contains(&format!("INDEX {index} (")), "{condition}: {plan}");
+            }
+        }
+        let plan = rows(sql, "EXPLAIN QUERY PLAN SELECT max(balance) + 1 FROM a");
+        assert!(plan.contains("SEARCH a USING COVERING INDEX amounts"), "{plan}");
+    });
+}
+
+#[test]
+fn statement_at_the_limits_of_sqlite_is_right_or_refused() {
+    with_edition(|sql| {
+        let chain =
+            |terms: usize| format!("SELECT balance{} FROM a WHERE n = 1", " + 0.1".repeat(terms));
+        let nested = |depth: usize| {
+            format!(
+                "SELECT {}balance + 1{} FROM a WHERE n = 1",
+                "(".repeat(depth),
+                ")".repeat(depth)
+            )
+        };
+        assert_eq!(rows(sql, &chain(500)), "59.10");
+        assert_eq!(rows(sql, &nested(2_400)), "10.10");
+        for statement in [chain(998), chain(100_000), nested(100_000)] {
+            let found = rows(sql, &statement);
+            assert!(found == "108.90" || found.contains("Divide it into simpler"), "{found}");
+        }
+
+        let values: Vec<_> =
+            (0..32_766).map(|number| json!({"decimal": format!("{number}.1")})).collect();
+        let list = format!(
+            "SELECT n FROM a WHERE balance + 1 IN ({})",
+            vec!["?"; values.len()].join(", ")
+        );
+        assert_eq!(rows_with(sql, &list, &values), "1,2");
+    });
+}
+
+#[test]
+fn common_table_can_use_itself_and_a_later_one() {
+    with_edition(|sql| {
+        for (statement, expected) in [
+            (
+                "WITH t AS (SELECT x + 0.2 AS y FROM u), u(x) AS (SELECT balance FROM a WHERE n = 1) SELECT y FROM t",
+                "9.30",
+            ),
+            (
+                "WITH RECURSIVE t(x, k) AS (SELECT 0, 0 UNION ALL SELECT x + balance, n FROM t JOIN a ON n = k + 1) SELECT max(x) FROM t",
+                "2609.20",
+            ),
+        ] {
+            assert_eq!(rows(sql, statement), expected, "{statement}");
+        }
+    });
+}
+
+/// Its checksum covers the names of the columns.
+#[test]
+fn statement_that_release_21_has_logged_keeps_its_names() {
+    with_edition(|sql| {
+        let logged = "UPDATE a SET n = n RETURNING (/**/CAST(decimal(balance) AS TEXT)COLLATE decimal/**/) > 0";
+        let Ok((Ok(members), _)) = sql.execute(Mode::Command, logged, &[]) else {
+            panic!("it has failed")
+        };
+        assert!(
+            String::from_utf8(members).unwrap().contains(r#""columns":["decimal(balance) > 0"]"#)
+        );
     });
 }
 
@@ -279,7 +517,7 @@ fn migration_is_wrong_only_where_no_column_can_bring_the_collation() {
         ("CREATE TABLE t (a, CHECK (decimal(a) COLLATE decimal > 0))", "wrong"),
         (
             "CREATE TRIGGER g AFTER INSERT ON t WHEN decimal(new.a) > decimal(new.b) BEGIN SELECT 1; END",
-            "wrong wrong",
+            "wrong",
         ),
         ("CREATE VIEW v AS SELECT a FROM t ORDER BY decimal_mul(a, b)", "wrong"),
         ("CREATE VIEW v AS SELECT decimal_sum(a) AS total FROM t", "doubtful"),
@@ -325,12 +563,17 @@ fn migration_is_wrong_only_where_no_column_can_bring_the_collation() {
 
 proptest! {
     #[test]
-    fn any_text_keeps_its_own_words(words in prop::collection::vec(prop::sample::select(vec![
+    fn no_text_causes_a_panic(words in prop::collection::vec(prop::sample::select(vec![
         "decimal(", "decimal(x)", "max(", "(", ")", ",", "CASE ", " WHEN ", " THEN ", " END ", " AND ", " BETWEEN ", "SELECT ",
         " COLLATE ", " decimal ", ".", "CAST(", " OVER ", " FILTER(", " BY ", " AS ", ">", "-", "1", "x", "é", "'", "--",
     ]), 0..24)) {
-        let statement = words.concat();
-        let changed = wrapped(&statement, &Columns::default()).text.unwrap_or(statement.clone());
-        prop_assert_eq!(column_name(&changed), &*statement);
+        let statement = format!("SELECT {}", words.concat());
+        let read = || {
+            let arena = Bump::new();
+            let source = Source::new(&statement);
+            let tree = parse(&arena, source.text())?;
+            reader::read(&tree, &source, &Catalog::default(), &[], Manner::Exact).map(drop)
+        };
+        prop_assert!(with_stack(read).unwrap().is_some());
     }
 }

@@ -57,7 +57,7 @@ pub(super) fn that_round() -> [super::Pure; 2] {
         if scale.unsigned_abs() > MAX_SCALE.into() {
             return Err(error(format!("decimal_round takes a scale of at most {MAX_SCALE}")));
         }
-        Ok(x.over(&Number { units: 1.into(), scale: 0 }, scale).into())
+        Ok(x.rounded_to(scale).into())
     };
     let divide = |call: &Context<'_>| {
         let (Some(x), Some(y)) = (Number::of(call.get_raw(0))?, Number::of(call.get_raw(1))?)
@@ -67,11 +67,7 @@ pub(super) fn that_round() -> [super::Pure; 2] {
         if y.units == BigInt::ZERO {
             return Err(error("division by zero"));
         }
-        // At least 16 significant digits, which PostgreSQL estimates from groups of four.
-        let ((place, first), (other_place, other_first)) = (x.first_group(), y.first_group());
-        let place = place - other_place - i64::from(first <= other_first);
-        let scale = (16 - 4 * place).max(x.scale.max(y.scale).into()).min(MAX_SCALE.into());
-        Ok(x.over(&y, scale).into())
+        Ok(x.quotient(&y).into())
     };
     [pure("decimal_round", 2, round), pure("decimal_div", 2, divide)]
 }
@@ -145,6 +141,10 @@ fn count(digits: usize) -> i64 {
     digits.try_into().unwrap_or(i64::MAX)
 }
 
+pub(crate) fn is_number(text: &str) -> bool {
+    Parts::of(text).is_number()
+}
+
 /// The collation. Indexes are stored in this order, so it must never change.
 pub(super) fn compare(x: &str, y: &str) -> Ordering {
     let (x, y) = (Parts::of(x), Parts::of(y));
@@ -178,17 +178,17 @@ pub(super) fn compare_or_text(x: &str, y: &str) -> Ordering {
 /// `units`, with `scale` of their digits after the point.
 #[derive(Clone, Default)]
 pub(super) struct Number {
-    units: BigInt,
-    scale: u32,
+    pub(super) units: BigInt,
+    pub(super) scale: u32,
 }
 
-fn ten_to(power: u32) -> BigInt {
+pub(super) fn ten_to(power: u32) -> BigInt {
     BigInt::from(10).pow(power)
 }
 
 impl Number {
     /// A float counts as the shortest text that means it.
-    fn of(value: ValueRef<'_>) -> Result<Option<Self>> {
+    pub(super) fn of(value: ValueRef<'_>) -> Result<Option<Self>> {
         let Some(text) = text_of(value) else { return Ok(None) };
         let parts = Parts::of(&text);
         if !parts.is_number() {
@@ -220,11 +220,11 @@ impl Number {
         float.is_finite().then(|| if float < 0.0 { number.negated() } else { number })
     }
 
-    fn negated(self) -> Self {
+    pub(super) fn negated(self) -> Self {
         Self { units: -self.units, ..self }
     }
 
-    fn plus(self, other: Self) -> Self {
+    pub(super) fn plus(self, other: Self) -> Self {
         let scale = self.scale.max(other.scale);
         let [x, y] = [self, other].map(|it| match scale - it.scale {
             0 => it.units,
@@ -236,6 +236,19 @@ impl Number {
     fn times(self, other: &Self) -> Self {
         let product = Self { units: self.units * &other.units, scale: self.scale + other.scale };
         product.trimmed(self.scale.min(other.scale))
+    }
+
+    pub(super) fn rounded_to(self, scale: i64) -> Self {
+        self.over(&Self { units: 1.into(), scale: 0 }, scale)
+    }
+
+    /// It has at least 16 significant digits, which PostgreSQL estimates from groups of four. `other` is not 0.
+    pub(super) fn quotient(self, other: &Self) -> Self {
+        let (place, first) = self.first_group();
+        let (other_place, other_first) = other.first_group();
+        let place = place - other_place - i64::from(first <= other_first);
+        let scale = (16 - 4 * place).max(self.scale.max(other.scale).into()).min(MAX_SCALE.into());
+        self.over(other, scale)
     }
 
     /// Divides, and keeps `scale` digits after the point. A half goes away from zero.
@@ -260,7 +273,7 @@ impl Number {
     }
 
     /// Drops the zeros at the end, down to this scale.
-    fn trimmed(self, least: u32) -> Self {
+    pub(super) fn trimmed(self, least: u32) -> Self {
         let text = self.units.to_string();
         let zeros =
             if text == "0" { usize::MAX } else { text.len() - text.trim_end_matches('0').len() };

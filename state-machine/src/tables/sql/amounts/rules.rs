@@ -1,0 +1,171 @@
+//! What becomes of an operation that has an amount. These rules see typed [values](Value), and no tree.
+
+mod arithmetic;
+mod comparisons;
+mod conversions;
+
+use std::collections::BTreeSet;
+
+use protocol::machine::failure::one_line;
+
+use super::value::{Affinity, Collation, ColumnId, Exact, Kind, Order, Shape, Type, Value};
+
+pub(super) use self::arithmetic::{Call, Sign};
+pub(super) use self::comparisons::Comparison;
+
+const MAX_SHOWN_BYTES: usize = 200;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Manner {
+    /// Nothing changes, as in a migration or a view. The findings say what is wrong then.
+    AsWritten,
+    /// Amounts compare and sort as numbers. Arithmetic stays that of SQLite.
+    Compared,
+    /// Arithmetic is exact, too. It needs the edition, and the functions of level 14.
+    Exact,
+}
+
+/// What a statement does wrongly, with what to write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Finding {
+    /// It gives wrong answers.
+    Wrong(String),
+    /// It is inexact, or is right only with some columns or values.
+    Doubtful(String),
+    /// It computes with an amount as a float, which only [`Manner::Exact`] prevents.
+    Float { is_plain: bool },
+}
+
+/// What a later part of a statement tells about an earlier part. It lasts from one reading to the next.
+#[derive(Default)]
+pub(super) struct Learned {
+    /// These columns of subqueries meet an amount.
+    pub(super) columns: BTreeSet<ColumnId>,
+    /// These parameters are texts that meet an amount.
+    pub(super) parameters: BTreeSet<usize>,
+}
+
+impl Learned {
+    pub(super) fn len(&self) -> usize {
+        self.columns.len() + self.parameters.len()
+    }
+}
+
+pub(super) struct Rules {
+    pub(super) manner: Manner,
+    pub(super) findings: Vec<Finding>,
+    pub(super) learned: Learned,
+    /// How often these rules have written `COLLATE`. SQLite passes a collation on to the expressions around it.
+    pub(super) added_collations: usize,
+    /// Whether the statement computes with a [plain](super::value::Origin::Plain) amount.
+    pub(super) computes_plainly: bool,
+}
+
+/// Returns an expression for a message.
+pub(super) fn shown(sql: &str) -> String {
+    let end = sql.floor_char_boundary(MAX_SHOWN_BYTES);
+    one_line(&sql[..end]) + if end < sql.len() { "…" } else { "" }
+}
+
+fn needs_order(value: &Value) -> String {
+    let amount = shown(&value.sql);
+    let collation = Order::for_words(value.of.has_words).name();
+    format!("{amount} needs the order of numbers. Write CAST({amount} AS TEXT) COLLATE {collation}")
+}
+
+impl Rules {
+    pub(super) fn new(manner: Manner, learned: Learned) -> Self {
+        Self { manner, findings: Vec::new(), learned, added_collations: 0, computes_plainly: false }
+    }
+
+    pub(super) fn is_exact(&self) -> bool {
+        self.manner == Manner::Exact
+    }
+
+    pub(super) fn doubt(&mut self, why: String) {
+        self.findings.push(Finding::Doubtful(why));
+    }
+
+    /// Returns the SQL of a value that meets an amount. `None` if it has no exact form.
+    fn exact(&mut self, value: &Value) -> Option<String> {
+        if let (Kind::Digits, Shape::Parameter(number)) = (value.of.kind, value.of.shape) {
+            self.learned.parameters.insert(number);
+        }
+        match &value.exact {
+            _ if !self.is_exact() => Some(value.sql.clone()),
+            Exact::Same => Some(value.sql.clone()),
+            Exact::Other(sql) => Some(sql.clone()),
+            Exact::After(columns) => {
+                // The statement is read again, and this text is dropped.
+                self.learned.columns.extend(columns);
+                Some(value.sql.clone())
+            }
+            Exact::Uncertain => None,
+        }
+    }
+
+    fn exact_or_same(&mut self, value: &Value) -> String {
+        self.exact(value).unwrap_or_else(|| value.sql.clone())
+    }
+
+    /// Returns the text of a number, without an affinity or the collation of a column.
+    fn digits(&mut self, value: &Value) -> String {
+        let sql = self.exact_or_same(value);
+        if self.is_exact() {
+            format!("outrigger_amount({sql})")
+        } else if matches!(value.of.kind, Kind::Text | Kind::Unknown) {
+            format!("(({sql}) || '')")
+        } else {
+            format!("decimal_add({sql}, 0)")
+        }
+    }
+
+    pub(super) fn collate(&mut self, sql: &str, order: Order) -> String {
+        self.added_collations += 1;
+        format!("({sql} COLLATE {})", order.name())
+    }
+
+    /// Makes a value an amount that has this order. An index can have the same form.
+    pub(super) fn sort_by(&mut self, value: &mut Value, order: Order) {
+        if self.manner == Manner::AsWritten || value.of.is_sorted_by(order) {
+            return;
+        }
+        let has_words = order == Order::AmountsOrWords;
+        let may_be_anything = matches!(value.of.kind, Kind::Text | Kind::Unknown);
+        let is_float = matches!(value.of.kind, Kind::Float | Kind::GivenFloat);
+
+        let sql = if is_float || may_be_anything && !has_words {
+            self.digits(value)
+        } else {
+            self.exact_or_same(value)
+        };
+        let of = Type {
+            kind: Kind::Amount,
+            shape: Shape::Other,
+            affinity: Affinity::Text,
+            collation: Collation::Own(order),
+            has_numbers: false,
+            has_words,
+            ..value.of
+        };
+        *value = Value::new(self.collate(&format!("CAST({sql} AS TEXT)"), order), of);
+    }
+
+    /// For a value by which rows are sorted or grouped.
+    pub(super) fn sort(&mut self, value: &mut Value) {
+        if self.manner == Manner::AsWritten {
+            if value.of.is_plain_amount() && value.of.order().is_none() {
+                self.findings.push(Finding::Wrong(needs_order(value)));
+            }
+        } else if value.of.is_amount() {
+            self.sort_by(value, Order::for_words(value.of.has_words));
+        }
+    }
+
+    /// For a column of a view. Other programs, such as the shell `sqlite3`, compare it as it is stored.
+    pub(super) fn check_column_of_view(&mut self, value: &Value) {
+        if value.of.is_plain_amount() && value.of.order().is_none() {
+            self.doubt(needs_order(value));
+        }
+    }
+}

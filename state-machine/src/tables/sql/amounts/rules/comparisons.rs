@@ -1,0 +1,184 @@
+//! Lets amounts compare as numbers, and changes as little as it can, so that SQLite still finds their indexes.
+//!
+//! One side, the *anchor*, brings the collation. The other side becomes the text of a number, without a collation of its own.
+
+use super::{Finding, Manner, Rules, needs_order, shown};
+use crate::tables::sql::amounts::value::{
+    Affinity, Collation, ColumnId, Exact, Kind, Order, Origin, Shape, Type, Value,
+};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Comparison {
+    Equality,
+    /// Such as `<`, or `BETWEEN`.
+    Order,
+    /// `IN`, for which only the left side has an affinity and a collation.
+    List,
+}
+
+fn is_numeric_column(of: Type) -> bool {
+    of.shape == Shape::Column && of.affinity == Affinity::Number
+}
+
+/// Whether the text of a number is compared with a number, than which SQLite takes each text to be larger.
+fn meets_number(all: &[Type]) -> bool {
+    let is_numeric =
+        |of: &Type| of.kind.is_number() || matches!(of.kind, Kind::Digits | Kind::Null);
+    all.iter().any(|of| of.kind == Kind::Digits)
+        && all.iter().any(|of| of.kind.is_number())
+        && all.iter().all(is_numeric)
+        && all[0].affinity != Affinity::Number
+        && all[1..].iter().any(|of| of.affinity != Affinity::Number)
+}
+
+/// Whether the author means texts: by another collation, or by looking for a parameter in a column of texts.
+fn is_of_texts(all: &[Type], comparison: Comparison) -> bool {
+    let is_text = |of: &Type| of.kind == Kind::Text;
+    let has_collation = |of: &Type| is_text(of) && of.collation == Collation::Own(Order::Other);
+    let is_search = comparison != Comparison::Order
+        && all.iter().any(|of| is_text(of) && of.shape == Shape::Column)
+        && all.iter().all(|of| !of.is_amount() || of.is_parameter());
+    is_search || all.iter().any(has_collation)
+}
+
+impl Rules {
+    /// `operands` has the left side, and then each value with which it is compared.
+    pub(crate) fn compare(&mut self, operands: &mut [&mut Value], comparison: Comparison) {
+        let all: Vec<_> = operands.iter().map(|operand| operand.of).collect();
+        let Some((left, others)) = operands.split_first_mut() else { return };
+        let is_null = |of: &Type| of.kind == Kind::Null;
+
+        let has_amount = all.iter().any(|of| of.is_amount());
+        let has_no_result = is_null(&all[0]) || all[1..].iter().all(is_null);
+        if has_no_result || !has_amount && !meets_number(&all) || is_of_texts(&all, comparison) {
+            return;
+        } else if self.manner == Manner::AsWritten {
+            for other in &*others {
+                self.judge(left, other, comparison);
+            }
+            return;
+        }
+
+        // With the edition, a parameter that is no number is an error. Without it, it is a word like others.
+        let is_word = |of: &Type| {
+            of.kind == Kind::Text
+                && (of.shape == Shape::Literal || of.is_parameter() && !self.is_exact())
+        };
+        let has_words = all.iter().any(|of| of.has_words || is_word(of));
+        let has_numeric_column = is_numeric_column(all[0])
+            || comparison != Comparison::List && matches!(all[1..], [of] if is_numeric_column(of));
+        let has_integers = all.iter().any(|of| is_numeric_column(*of) && of.kind == Kind::Integer);
+        let has_stored_amount = all.iter().any(|of| of.is_amount() && of.shape == Shape::Column);
+
+        if has_numeric_column && !(has_integers && has_stored_amount && self.is_exact()) {
+            if has_integers && !has_words && self.is_exact() {
+                for operand in &mut *operands {
+                    self.beside_integers(operand);
+                }
+            }
+        } else if has_words {
+            for operand in &mut *operands {
+                self.sort_by(operand, Order::AmountsOrWords);
+            }
+        } else {
+            let is_anchor = |of: &Type| of.is_sorted() || of.is_amount() && !all[0].is_amount();
+            let anchors_right = comparison != Comparison::List
+                && !all[0].is_sorted()
+                && all[1..].iter().all(is_anchor);
+            let (left, others) = operands.split_at_mut(1);
+            let (anchors, rest) = if anchors_right { (others, left) } else { (left, others) };
+
+            for anchor in &mut *anchors {
+                self.sort_by(anchor, Order::Amounts);
+            }
+            let converts = anchors.iter().all(|anchor| anchor.of.affinity == Affinity::Text);
+            for value in &mut *rest {
+                self.beside_anchor(value, converts);
+            }
+        }
+    }
+
+    /// A column of integers keeps its index, so the amount becomes a number.
+    fn beside_integers(&mut self, value: &mut Value) {
+        if value.of.is_amount() {
+            value.sql = format!("outrigger_number({})", self.exact_or_same(value));
+        }
+    }
+
+    /// `converts`: the anchor has the affinity that turns a number into a text.
+    fn beside_anchor(&mut self, value: &mut Value, converts: bool) {
+        let of = value.of;
+        if of.is_sorted() || of.kind == Kind::Null || converts && value.is_short_number() {
+            return;
+        }
+        let is_text =
+            of.is_amount() && !of.has_numbers || of.kind == Kind::Digits && of.is_constant();
+        value.sql = if is_text && of.shape != Shape::Column && of.order().is_none() {
+            self.exact_or_same(value)
+        } else {
+            self.digits(value)
+        };
+        if matches!(of.collation, Collation::Own(_) | Collation::Spread) {
+            value.sql = self.collate(&value.sql, Order::Amounts);
+        }
+    }
+
+    /// For a value that is compared with a column of a subquery, as after `IN`.
+    pub(crate) fn compare_with_column(
+        &mut self,
+        value: &mut Value,
+        column: Type,
+        id: Option<ColumnId>,
+    ) {
+        let all = [value.of, Type { shape: Shape::Column, ..column }];
+        let has_amount = all.iter().any(|of| of.is_amount());
+        if self.manner == Manner::AsWritten
+            || !has_amount
+            || is_of_texts(&all, Comparison::Equality)
+        {
+            return;
+        }
+
+        self.learned.columns.extend(id.filter(|_| !column.is_sorted()));
+        let is_word = value.of.kind == Kind::Text && value.of.shape == Shape::Literal;
+        self.sort_by(value, Order::for_words(value.of.has_words || column.has_words || is_word));
+    }
+
+    /// Notes whether SQLite gets a comparison wrong as it is written.
+    fn judge(&mut self, left: &Value, right: &Value, comparison: Comparison) {
+        let is_amount_left = left.of.is_amount() && left.of.origin == Origin::Plain;
+        let (amount, other) = if is_amount_left { (left, right) } else { (right, left) };
+        let deciding =
+            if comparison == Comparison::List { &[left.of][..] } else { &[left.of, right.of] };
+
+        // A column converts the other side, and a column of amounts also brings its collation.
+        let has_column =
+            deciding.iter().any(|of| of.shape == Shape::Column || of.affinity == Affinity::Number);
+        if !amount.of.is_plain_amount() || other.of.kind == Kind::Null || has_column {
+            return;
+        }
+
+        let has_order = deciding.iter().any(|of| {
+            of.collation == Collation::Spread
+                || of.order().is_some_and(|order| order != Order::Other)
+        });
+        let converts = deciding.iter().any(|of| of.affinity == Affinity::Text);
+        let is_number = other.of.kind.is_number() || other.exact == Exact::Uncertain;
+        let is_text = matches!(other.of.kind, Kind::Digits | Kind::Text | Kind::Amount);
+        let has_numbers = amount.of.has_numbers || other.of.has_numbers;
+
+        let finding = if has_order && (converts || is_text && !has_numbers) {
+            return;
+        } else if has_order && is_number && other.of.shape == Shape::Literal && !has_numbers {
+            let number = shown(&other.sql);
+            Finding::Wrong(format!(
+                "the number {number} is less than each decimal amount here. Write '{number}'"
+            ))
+        } else if is_number || is_text && !has_order && comparison == Comparison::Order {
+            Finding::Wrong(needs_order(if comparison == Comparison::List { left } else { amount }))
+        } else {
+            Finding::Doubtful(needs_order(amount))
+        };
+        self.findings.push(finding);
+    }
+}
