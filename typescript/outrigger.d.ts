@@ -815,7 +815,8 @@ export class Sandbox {
 
 // ---- Errors ----
 
-/** The command was not applied, and will not be. A program throws it for a request that it declines. */
+/** The command was not applied, and will not be. A program throws it for a request that it declines.
+ * A client gets the class, the message, and the attributes that the class lists, as in `static forClients = ['status']`. */
 export class Refused extends Error {}
 /** A statement would break UNIQUE, CHECK, NOT NULL or a foreign key, or a trigger refuses it. */
 export class ConstraintFailed extends Refused {}

@@ -1,6 +1,6 @@
-// The attributes of a refusal, on their way from a step or a child to its workflow.
+// The attributes of a refusal, on their way from a step or a child to its workflow, or from a command to its client.
 
-const { Refused } = require('./errors.js');
+const { Refused, namesForClients } = require('./errors.js');
 const { MAX_VALUE_BYTES, parse, stringify } = require('./json.js');
 const { findLoss } = require('./losses.js');
 const { setAt } = require('./trees.js');
@@ -67,6 +67,22 @@ function writeAttributes(refusal, program) {
   return '';
 }
 
+/**
+ * Returns the member `attributes` with a comma before it, or an empty text. A client can be a browser, so it gets only
+ * what the class lists.
+ * @param {any} refusal
+ */
+function writeForClient(refusal) {
+  const names = namesForClients(refusal.constructor).filter((name) => refusal[name] !== undefined);
+  if (!names.length) return '';
+  const values = Object.fromEntries(names.map((name) => [name, refusal[name]]));
+  const owner = `the refusal ${refusal.constructor.name}`;
+  const json = stringify(values, owner);
+  const loss = findLoss(values, JSON.parse(json), owner);
+  if (loss) throw new TypeError(loss);
+  return `,"attributes":${json}`;
+}
+
 /** @template {Error} E @param {E} refusal @param {object | undefined} data */
 function withAttributes(refusal, data) {
   for (const [key, value] of Object.entries(data ?? {}))
@@ -74,4 +90,4 @@ function withAttributes(refusal, data) {
   return refusal;
 }
 
-module.exports = { checkKnown, withAttributes, writeAttributes };
+module.exports = { checkKnown, withAttributes, writeAttributes, writeForClient };

@@ -16,6 +16,7 @@ const NOT_FORWARDED = [401, 407, 413, 429];
  * @property {string} text the result, or what has gone wrong
  * @property {number} [status] only if a node has answered
  * @property {string} [kind] of a refusal, only from the route of a function
+ * @property {Record<string, unknown>} [attributes] of that refusal
  * @property {boolean} [isFinal] another attempt would get the same
  * @property {boolean} [isRejected] the same, but only at this endpoint
  * @typedef {{ method?: string, route: string, body?: string, headers?: Record<string, string> }} Request
@@ -140,12 +141,13 @@ class Endpoint {
       return { status, isFinal, outcome: 'applied', text };
     if (status === 204)
       return { status, isFinal, outcome: 'committed', text: 'the result is no longer kept' };
-    const { outcome, detail, index, error: kind } = objectIn(text);
+    const { outcome, detail, index, error: kind, attributes } = objectIn(text);
     if (['refused', 'committed', 'unknown'].includes(outcome)) {
       if (status === 424 && index) return { status, isFinal, outcome: 'committed', text: detail };
       // With these, `unknown` only means an earlier attempt. But a proxy can have made one.
       const isRefused = [408, 421, 503].includes(status) && !this.#mayBeProxy;
-      return { status, isFinal, outcome: isRefused ? 'refused' : outcome, text: detail, kind };
+      const known = isRefused ? 'refused' : outcome;
+      return { status, isFinal, outcome: known, text: detail, kind, attributes };
     }
     const isRefused = route === 'submit' ? NOT_FORWARDED.includes(status) : isFinal;
     return {

@@ -66,18 +66,27 @@ const toReason = (text) => Buffer.from(text.slice(0, 1 << 16)).toString();
  */
 function refusal(reason, own) {
   if (/^(no room for writes|paused): /.test(reason)) return new Unavailable(reason);
-  const { error: name, detail } = objectIn(reason);
+  const { error: name, detail, attributes } = objectIn(reason);
   if (typeof name !== 'string' || typeof detail !== 'string')
     return new (reason.startsWith('not applied: ') ? CommandFailed : Refused)(reason);
-  return refusalOfKind(name, detail, own);
+  return refusalOfKind(name, detail, own, objectIn(attributes ?? '{}'));
 }
 
-/** @param {string} name @param {string} detail @param {readonly Function[]} own @returns {Refused} */
-function refusalOfKind(name, detail, own) {
+/** Returns the attributes that a class of refusals sends to clients. @param {any} kind @returns {string[]} */
+const namesForClients = (kind) => (Array.isArray(kind.forClients) ? kind.forClients : []);
+
+/**
+ * @param {string} name @param {string} detail @param {readonly Function[]} own
+ * @param {Record<string, unknown>} [attributes] those that the program has sent for its client
+ * @returns {Refused}
+ */
+function refusalOfKind(name, detail, own, attributes = {}) {
   const kind = [...own, ...REFUSALS].find((it) => it.name === name) ?? Refused;
   // The constructor of the class can have other parameters.
   const error = Reflect.construct(Error, [detail], kind);
   const property = { value: name, configurable: true, enumerable: true, writable: true };
+  for (const key of namesForClients(kind).filter((key) => Object.hasOwn(attributes, key)))
+    Object.defineProperty(error, key, { ...property, value: attributes[key] });
   return Object.defineProperty(error, 'name', property); // The class can have a getter.
 }
 
@@ -112,6 +121,7 @@ module.exports = {
   Unknown,
   WorkflowExists,
   nameByKeys,
+  namesForClients,
   objectIn,
   refusal,
   refusalOfKind,

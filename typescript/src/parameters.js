@@ -50,9 +50,10 @@ function named(record, name) {
  * Returns a statement that takes one value for each parameter, and these values.
  * @param {string} sql
  * @param {unknown[]} values
+ * @param {boolean} [keepsIdentity] a parameter that stands twice stays one, so it is an amount in both places or in none
  * @returns {[string, unknown[]]}
  */
-function byPosition(sql, values) {
+function byPosition(sql, values, keepsIdentity) {
   if (!values.some(isCompound)) return [sql, values];
   const found = places(sql);
   const isNamed = values.length === 1 && isPlainObject(values[0]) && found.some((it) => it.name);
@@ -63,6 +64,9 @@ function byPosition(sql, values) {
     );
   }
   let [text, done] = ['', 0];
+  let count = 0;
+  /** The new number of each parameter that has come. @type {Map<number, number>} */
+  const renumbered = new Map();
   const flat = found.flatMap(({ start, end, name, number, first, last, isItem }) => {
     const value = isNamed ? named(values[0], name) : values[number];
     const isIn = isItem || last === 'in';
@@ -76,7 +80,12 @@ function byPosition(sql, values) {
         'pass each value by itself. For a list, write IN (?), or json(?) for JSON text',
       );
     }
-    const placeholders = items?.map(() => '?').join(', ') ?? '?';
+    const earlier = keepsIdentity && !items ? renumbered.get(number) : undefined;
+    const added = earlier ? [] : (items ?? [value]);
+    count += added.length;
+    if (!earlier && !items) renumbered.set(number, count);
+
+    const placeholders = items?.map(() => '?').join(', ') ?? `?${earlier ?? ''}`;
     let between = sql.slice(done, start);
     done = end;
     if (isItem && items?.length === 0) {
@@ -85,7 +94,7 @@ function byPosition(sql, values) {
       else done += /^\s*,/.exec(sql.slice(end))?.[0].length ?? 0;
     }
     text += between + (items && !isItem ? `(${placeholders})` : placeholders);
-    return items ?? [value];
+    return added;
   });
   if (flat.length > MAX_VALUES) {
     throw new TypeError(

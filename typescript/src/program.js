@@ -1,7 +1,7 @@
 // Runs the functions of an app, for a node or for a sandbox.
 
 const { isGeneratorObject } = require('./builtins.js').types;
-const { writeAttributes } = require('./attributes.js');
+const { writeAttributes, writeForClient } = require('./attributes.js');
 const { LEVEL_OF_EDITION, NEEDS_LEVEL } = require('./edition.js');
 const { NotFound, Refused, toReason } = require('./errors.js');
 const { parse } = require('./json.js');
@@ -14,7 +14,7 @@ const { jsonSchemaOf, rejectPromise } = require('./validators.js');
 /**
  * @typedef {import('./handle.js').Handle} Handle
  * @typedef {{ id?: number, kind: string, name: string, args: object, index: number, time_ms: number,
- *   level?: number, caller?: string, work?: string, outcome?: { result?: string, error?: string },
+ *   level?: number, amounts?: boolean, caller?: string, work?: string, outcome?: { result?: string, error?: string },
  *   workflow?: any, proof?: Proof, lists?: boolean }} Run
  * @typedef {{ messages?: { name: string, value: unknown }[] }} Proof
  */
@@ -152,6 +152,7 @@ class Program {
       return read(pipe.receive());
     };
     ask.takesLists = run.lists === true;
+    ask.knowsAmounts = run.amounts === true;
     // The node repeats a timeless query for its watchers only after a write.
     let isTimeless = run.kind === 'query';
     const noteTime = () => {
@@ -169,6 +170,8 @@ class Program {
       let [error, data] = [thrown, ''];
       try {
         if (run.kind === 'step' && error instanceof Refused) data = writeAttributes(error, this);
+        const hasClient = ['command', 'query'].includes(run.kind) && !run.work;
+        if (hasClient && error instanceof Refused) data = writeForClient(error);
       } catch (problem) {
         error = problem;
       }

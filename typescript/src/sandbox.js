@@ -62,13 +62,13 @@ class Sandbox {
 
   /** @param {string} sql @param {unknown[]} values */
   sql(sql, ...values) {
-    const query = `outrigger.sql ${statement(sql, values, this.#program.times)}`;
+    const query = `outrigger.sql ${statement(sql, values, this.#program)}`;
     return JSON.parse(this.#order({ query })).rows.map(fromSql);
   }
 
   /** @param {string} sql @param {unknown[]} values @returns {number} */
   execute(sql, ...values) {
-    const request = JSON.parse(statement(sql, values, this.#program.times));
+    const request = JSON.parse(statement(sql, values, this.#program));
     const reply = JSON.parse(this.#order({ execute: [request.sql, request.values] }));
     return checkReply(reply).changes;
   }

@@ -18,7 +18,7 @@ const { places } = require('./parameters.js');
 const { isValidator, rejectPromise, validate } = require('./validators.js');
 const { fromSql, statement, toMs } = require('./values.js');
 
-/** @typedef {((json: string, read?: (reply: string) => any) => any) & { takesLists: boolean }} Ask */
+/** @typedef {((json: string, read?: (reply: string) => any) => any) & { takesLists: boolean, knowsAmounts: boolean }} Ask */
 /** @typedef {import('../outrigger.js').Reader} DeclaredReader */
 /** @typedef {import('../outrigger.js').Transaction} DeclaredTransaction */
 
@@ -91,6 +91,28 @@ function valuesOfRow(sql, row) {
   return [row];
 }
 
+/**
+ * A computed amount is a text. A validator that refuses the texts gets numbers, which SQLite's own arithmetic gives.
+ * @template T
+ * @param {unknown[]} row
+ * @param {number[]} amounts the positions of these columns
+ * @param {(row: unknown[]) => T} check
+ */
+function withDeclaredAmounts(row, amounts, check) {
+  try {
+    return check(row);
+  } catch (error) {
+    /** @param {unknown} value @param {number} at */
+    const isAmount = (value, at) => amounts.includes(at) && /^-?[\d.]+$/.test(`${value}`);
+    if (!row.some(isAmount)) throw error;
+    try {
+      return check(row.map((value, at) => (isAmount(value, at) ? Number(value) : value)));
+    } catch {
+      throw error;
+    }
+  }
+}
+
 /** @param {unknown} id */
 function checkWorkflowId(id) {
   if (typeof id === 'string') return id;
@@ -126,14 +148,14 @@ class Reader {
 
   /** @param {string} sql @param {unknown[]} values */
   sql(sql, ...values) {
-    return request(this.#ask, statement(sql, values, this.#program.times)).rows.map(fromSql);
+    return request(this.#ask, statement(sql, values, this.#program)).rows.map(fromSql);
   }
 
   /** @param {unknown[]} statements */
   batch(...statements) {
     /** @param {unknown} it */
     const write = (it) => {
-      if (Array.isArray(it)) return statement(it[0], [...it].slice(1), this.#program.times);
+      if (Array.isArray(it)) return statement(it[0], [...it].slice(1), this.#program);
       throw new TypeError(
         `batch needs an array for each statement, such as ['SELECT ?', 7], not ${typeOf(it)}`,
       );
@@ -172,20 +194,24 @@ class Reader {
     const [validator, sql, ...values] = isValidator(parameters[0])
       ? parameters
       : [undefined, ...parameters];
-    const { columns, rows } = request(this.#ask, statement(sql, values, this.#program.times));
+    const takesAmounts = validator !== undefined && this.#ask.knowsAmounts;
+    const question = statement(sql, values, this.#program, takesAmounts);
+    const { columns, rows, amounts = [] } = request(this.#ask, question);
     if (new Set(columns).size < columns.length) {
       throw new TypeError(
         `two columns have the same name: ${columns.join(', ')}; rename one with AS`,
       );
     }
-    /** @param {any[]} row */
-    const toObject = (row) =>
+    /** @param {unknown[]} row */
+    const checked = (row) =>
       validate(
         validator,
-        Object.fromEntries(fromSql(row).map((it, at) => [columns[at], it])),
+        Object.fromEntries(row.map((it, at) => [columns[at], it])),
         (problem) => new TypeError(`a row of "${sql.slice(0, 60)}" is invalid: ${problem}`),
         this.#program.hasNewRules,
       );
+    /** @param {any[]} row */
+    const toObject = (row) => withDeclaredAmounts(fromSql(row), amounts, checked);
     return { rows, toObject };
   }
 }
@@ -217,13 +243,13 @@ class Transaction extends Reader {
 
   /** @param {string} sql @param {unknown[]} values @returns {number} */
   execute(sql, ...values) {
-    return request(this.#ask, statement(sql, values, this.#program.times)).changes;
+    return request(this.#ask, statement(sql, values, this.#program)).changes;
   }
 
   /** @param {string} sql @param {Iterable<unknown>} rows */
   executeMany(sql, rows) {
     /** @param {unknown} row */
-    const write = (row) => statement(sql, valuesOfRow(sql, row), this.#program.times);
+    const write = (row) => statement(sql, valuesOfRow(sql, row), this.#program);
     if (Array.isArray(rows))
       return requestAll(this.#ask, rows, write, (it) => it.changes).reduce((a, b) => a + b, 0);
     // An iterator may read what the earlier rows have written.

@@ -12,14 +12,20 @@ const TIME = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\
 
 /** @typedef {import('../outrigger.js').AppOptions['times']} Times */
 
-/** Returns the JSON of a request for SQL. @param {unknown} sql @param {unknown[]} values @param {Times} times */
-function statement(sql, values, times) {
+/**
+ * Returns the JSON of a request for SQL.
+ * @param {unknown} sql @param {unknown[]} values
+ * @param {{ times: Times, edition?: number }} program
+ * @param {boolean} [takesAmounts] whether the caller converts the columns that the answer lists as `amounts`
+ */
+function statement(sql, values, { times, edition }, takesAmounts) {
   if (typeof sql !== 'string') throw new TypeError(`a statement is a string, not ${typeOf(sql)}`);
   const place = `of "${sql.slice(0, 60)}"`;
-  const [text, flat] = byPosition(checkText(sql, 'the statement'), values);
+  const [text, flat] = byPosition(checkText(sql, 'the statement'), values, Boolean(edition));
   return JSON.stringify({
     sql: text,
     values: flat.map((it, at) => toSql(it, `value ${at + 1} ${place}`, times)),
+    amounts: takesAmounts || undefined,
   });
 }
 

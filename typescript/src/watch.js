@@ -123,9 +123,10 @@ class Watch {
   }
 
   /** Returns the milliseconds until the next connection, or throws what ends the watch. @param {Endpoint} endpoint @param {Reply} reply */
-  #pauseAfter(endpoint, { outcome, text, kind, isFinal, isRejected }) {
+  #pauseAfter(endpoint, { outcome, text, kind, attributes, isFinal, isRejected }) {
     const { endpoints, timeoutMs } = this.#client;
-    if (isFinal && kind) throw refusalOfKind(kind, text, this.#query.program.refusals);
+    const { refusals } = this.#query.program;
+    if (isFinal && kind) throw refusalOfKind(kind, text, refusals, attributes);
     if (isFinal) throw new (outcome === 'refused' ? Refused : Unavailable)(text);
     if (isRejected) this.#rejections.set(endpoint, text);
     // After a value, it can be a proxy's page for a failed node, or one old node behind that proxy.
