@@ -66,7 +66,16 @@ class Refused(Exception):
 
     Raise it in `apply` to refuse a command. The state must then be unchanged: check first, then
     change.
+
+    The client of an `App` gets the class, the text, and the attributes that the class lists in `for_clients`.
     """
+
+    if not TYPE_CHECKING:  # A type checker would allow any name.
+        def __getattr__(self, name: str) -> object:
+            if not vars(self).get("_outrigger_has_travelled") or name.startswith("_"):
+                return getattr(super(), "__getattr__", self.__getattribute__)(name)
+            raise AttributeError(f"{type(self).__name__}.{name} has not reached the client. To send it, "
+                                 f"write for_clients = ({name!r},) in that class")
 
 
 class Unavailable(Refused):

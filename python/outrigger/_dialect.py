@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 import uuid
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NoReturn
 
-from sqlalchemy import CheckConstraint, pool, types, util
+from sqlalchemy import CheckConstraint, exc, pool, types, util
 from sqlalchemy.dialects.sqlite.base import (
     SQLiteDDLCompiler,
     SQLiteDialect,
@@ -21,6 +21,7 @@ from ._orm import decimals
 from ._orm import times as _times
 from ._orm.compiler import Compiler
 from ._orm.kinds import TEMPORAL, Kind, Kinds
+from ._orm.limits import problem_of_counter
 from ._orm.unlisted import stored_default
 from ._program.app import App
 from ._sandbox import Sandbox
@@ -28,6 +29,17 @@ from ._values.parameters import tokens
 
 # mypy: disable-error-code="no-untyped-call, no-any-return"
 
+_IN_PLACE_OF_TYPES = {
+    "ARRAY": "JSON for a list, or a table with a row for each item",
+    "CITEXT": 'String(collation="NOCASE"), which ignores the case of ASCII letters, or String with a unique Index on func.lower(…)',
+    "TSVECTOR": "a full-text index in a migration of your own",
+    "MONEY": "Numeric(19, 2)",
+    "INTERVAL": "sqlalchemy.Interval",
+    "BYTEA": "LargeBinary",
+    "HSTORE": "JSON",
+    **dict.fromkeys(["INET", "CIDR", "MACADDR", "MACADDR8"], "String"),
+}
+_WITH_UUIDS = "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND instr(sql, '/* model: Uuid */')"
 _ARITHMETIC = {"+", "-", "*", "/", "%"}
 # A bracket after these words is no call, or a call that takes the text of a decimal as it is.
 _KEEP_DECIMALS = {"and", "or", "not", "in", "between", "case", "when", "then", "else", "cast", "typeof", "length"}
@@ -52,6 +64,12 @@ class _TypeCompiler(SQLiteTypeCompiler):
         """A column of the type UUID would turn an id such as 00…1e5 into a number."""
         return "CHAR(32)"
 
+    def visit_unsupported_compilation(self, element: Any, err: Exception, **kw: Any) -> NoReturn:
+        name = type(element).__name__
+        instead = _IN_PLACE_OF_TYPES.get(name, "String, or JSON")
+        raise exc.CompileError(f"SQLite has no type {name}. Write {instead}. To keep the type for PostgreSQL, "
+                               'write with_variant(TYPE, "sqlite")')
+
 
 class _DdlCompiler(SQLiteDDLCompiler):
     def visit_create_table(self, create: Any, **kw: Any) -> str:
@@ -59,6 +77,8 @@ class _DdlCompiler(SQLiteDDLCompiler):
         constraints = [*table.constraints, *(it for column in table.c for it in column.constraints)]
         if any(dict(it.dialect_kwargs).get("postgresql_nulls_not_distinct") for it in [*constraints, *table.indexes]):
             kinds.refuse(f"SQLite ignores postgresql_nulls_not_distinct in {table.name}. Write a unique Index on func.coalesce(…)")
+        for problem in filter(None, map(problem_of_counter, table.c)):
+            kinds.refuse(problem)
         formulas = [it.sqltext for it in constraints if isinstance(it, CheckConstraint)]
         columns = {it.name.lower(): kinds.of(it) for it in table.c}
         for it in [*formulas, *(it.computed.sqltext for it in table.c if it.computed is not None)]:
@@ -111,6 +131,22 @@ class _Context(SQLiteExecutionContext):
         if isinstance(self.compiled, Compiler) and self.compiled.kinds.checks:
             for values in self.compiled_parameters:
                 self.compiled.check_parameters(values)
+        if self.compiled is not None and getattr(self.dialect, "edition", None):
+            self._spell_uuids()
+
+    def _spell_uuids(self) -> None:
+        """In `text()`, a UUID has no type. It gets the spelling of a model if the statement names a table that has one."""
+        rows: Any = self.parameters
+        if not any(isinstance(value, uuid.UUID) for row in rows for value in row):
+            return
+        words = {word[0].strip('"`[]').lower() for word in tokens(self.statement)}
+        tables: Any = self.create_cursor().execute(_WITH_UUIDS)
+        if any(name in words for (name,) in tables):
+            self.parameters = [tuple(value.hex if isinstance(value, uuid.UUID) else value for value in row) for row in rows]  # type: ignore[assignment]
+
+    def create_server_side_cursor(self) -> Any:
+        """For `AsyncSession.stream`. The rows arrive at once all the same."""
+        return self.create_default_cursor()
 
 
 class Dialect(SQLiteDialect):
@@ -177,3 +213,11 @@ class Dialect(SQLiteDialect):
 
     def get_temp_table_names(self, connection: Any, *more: Any, **kw: Any) -> list[str]:
         return [it for it in super().get_temp_table_names(connection, *more, **kw) if not it.startswith("outrigger_")]
+
+
+class AsyncDialect(Dialect):
+    """For an engine whose connection waits in the event loop."""
+
+    is_async = True
+    supports_statement_cache = True
+    supports_server_side_cursors = True

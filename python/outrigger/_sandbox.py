@@ -21,7 +21,7 @@ from ._program.app import App
 from ._program.conversation import LEVEL_OF_EDITIONS, Request, read_request, send
 from ._values import carrier
 from ._values.arguments import encode
-from ._values.sql import Values
+from ._values.sql import Values, with_amounts
 from .dbapi import SandboxConnection
 
 # pyright: reportPrivateUsage=false
@@ -105,7 +105,7 @@ class Sandbox(Caller):
         def ask(request: dict[str, Any]) -> Any:
             return msgspec.json.decode(self._exchange(True, f"outrigger.sql {encode(request).decode()}", {}))
 
-        return Reader(ask, 0, Values(self._app._times)).sql(statement, *values)
+        return Reader(ask, 0, self._with_amounts(Values(self._app._times))).sql(statement, *values)
 
     def connect(self) -> SandboxConnection:
         """Returns a DB-API connection that may write and create tables. Commit before the next call of the app.
@@ -120,7 +120,7 @@ class Sandbox(Caller):
             self._order(execute=[request["sql"], request["values"]])
             return msgspec.json.decode(self._last["value"])
 
-        return SandboxConnection(Reader(ask, 0, self._app._rules(LEVEL_OF_EDITIONS)))
+        return SandboxConnection(Reader(ask, 0, self._with_amounts(self._app._rules(LEVEL_OF_EDITIONS))))
 
     @property
     def now(self) -> datetime:
@@ -221,6 +221,9 @@ class Sandbox(Caller):
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def _with_amounts(self, rules: Values) -> Values:
+        return with_amounts(rules, True, bool(self._app._edition)) if self._last.get("amounts") else rules
 
     def _effect(self, name: str) -> Any:
         return self._app._describe("effect", name)

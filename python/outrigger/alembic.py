@@ -33,19 +33,22 @@ _SCHEMA = """SELECT coalesce(list.type, it.type), it.name, lower(it.tbl_name), i
     WHERE it.sql NOT NULL AND it.tbl_name NOT GLOB 'sqlite_*' AND it.tbl_name NOT GLOB 'outrigger_*' ORDER BY it.rowid"""
 
 
-def next_migration(app: App, metadata: MetaData) -> str:
-    """Returns the SQL that brings the tables of the app to these models. It is empty if they have all that the models declare."""
-    return _generate(app, metadata)[0]
+def next_migration(app: App, metadata: MetaData, *, add_limits: bool = False) -> str:
+    """Returns the SQL that brings the tables of the app to these models. It is empty if they have all that the models declare.
+
+    A new column gets a check for the limit of its type, such as the length of a `String(20)`. With `add_limits`, all columns do.
+    """
+    return _generate(app, metadata, add_limits)[0]
 
 
-def _generate(app: App, metadata: MetaData) -> tuple[str, list[str]]:
+def _generate(app: App, metadata: MetaData, add_limits: bool = False) -> tuple[str, list[str]]:
     """Also returns what the tables keep although no model declares it."""
     with Sandbox(app) as sandbox, engine(sandbox).connect() as connection:
         schema, migration = _Schema(connection, bool(app._edition)), Migration(stops_at_drops=bool(app._edition))
         named = {it.name.lower(): it for it in metadata.tables.values() if it.name.lower() not in schema.without_models}
         models = {key: Declared.of(it, connection.dialect) for key, it in named.items()}
         keys = {key: it.table.key for key, it in models.items()}
-        changes = {key: change_of(it, models[key], keys, functools.partial(schema.has_other_type, it, models[key]))
+        changes = {key: change_of(it, models[key], keys, functools.partial(schema.has_other_type, it, models[key]), add_limits)
                    for key, it in schema.tables.items() if key in models}
         written = {key: it.table for key, it in models.items() if key not in changes}
         written |= {key: it.new for key, it in changes.items() if it.needs_rebuild or it.added}
@@ -84,7 +87,8 @@ def _write(migration: Migration, schema: _Schema, models: dict[str, Declared], c
             alter(migration, changes[key], schema.triggers.get(key, []), schema.searches)
             _stop_at_users(migration, schema, changes[key])
         else:
-            migration.statements.append(model.table.sql(model.table.spelling))
+            migration.statements += model.creation()
+            migration.notes += model.counter_notes()
         migration.notes += model.index_notes(wanted)
         migration.statements += [it.sql for it in [*again, *wanted.values()] if it.table == key]
 
@@ -170,6 +174,8 @@ def main() -> None:
     parser = argparse.ArgumentParser("python -m outrigger.alembic", description="Prints the next migration.")
     parser.add_argument("app", help="MODULE:NAME of the App")
     parser.add_argument("models", help="MODULE:NAME of the base class of the models, or of their MetaData")
+    parser.add_argument("--add-limits", action="store_true",
+                        help="give existing columns the limits of their types, too, such as the length of a String(20)")
     given = parser.parse_args()
     try:
         app, models = map(pkgutil.resolve_name, (given.app, given.models))
@@ -178,7 +184,7 @@ def main() -> None:
     if not isinstance(app, App) or not isinstance(metadata := getattr(models, "metadata", models), MetaData):
         parser.error("name an App, and then the base class of the models")
     try:
-        sql, kept = _generate(app, metadata)
+        sql, kept = _generate(app, metadata, given.add_limits)
         print(sql, end="")
         sys.stderr.writelines(it for it in sql.splitlines(keepends=True) if it.startswith("-- Look"))
         sys.stderr.writelines(f"note: {it}, which its model does not declare\n" for it in kept)

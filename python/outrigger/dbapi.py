@@ -17,7 +17,7 @@ from ._base.errors import Refused
 from ._functions.transaction import ConstraintFailed, Reader, SqlError
 from ._values.arguments import InvalidValue
 from ._values.parameters import by_position
-from ._values.sql import from_sql
+from ._values.sql import from_sql, rows_of
 
 # pyright: reportPrivateUsage=false
 
@@ -127,7 +127,7 @@ class Connection:
             if isinstance(parameters, Mapping):
                 statement, parameters = by_position(statement, [parameters] if parameters else [])
             values = [*map(self._tables._values.to_sql, parameters)]
-            answer = self._tables._request({"sql": statement, "values": values})
+            answer = self._tables._request(self._tables._with_values(statement, values))
             self._statements.append(statement)
             return answer
         except (Refused, SqlError, TypeError) as error:
@@ -180,7 +180,7 @@ class Cursor:
 
     def execute(self, statement: str, parameters: Parameters = ()) -> Cursor:
         self._answer = answer = self._send(statement, parameters)
-        self._rows = map(from_sql, answer["rows"])
+        self._rows = iter(rows_of(answer))
         self.description = [(name, *[None] * 6) for name in answer["columns"]] or None
         self.rowcount = -1 if _READS.match(statement) else answer["changes"]
         return self

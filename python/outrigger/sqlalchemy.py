@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import functools
-from typing import Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from sqlalchemy import Engine, create_engine, event, exc, pool
 from sqlalchemy.dialects import registry
@@ -20,20 +20,25 @@ from . import dbapi
 from ._base.errors import Refused
 from ._client.app_clients import AppClient, AsyncAppClient
 from ._functions.transaction import NotFound, Reader, SqlError, Transaction
-from ._orm.reading import ReadingConnection
+from ._orm.reading import ReadingConnection, async_sender, sender
 from ._program.app import _EDITION
 from ._sandbox import Sandbox
 from ._values import money
 
+if TYPE_CHECKING:
+    from sqlalchemy.ext.asyncio import AsyncEngine
+
 # pyright: reportPrivateUsage=false
 
-__all__ = ["engine", "read_only_engine", "session"]
+__all__ = ["async_read_only_engine", "engine", "read_only_engine", "session"]
 
 S = TypeVar("S", bound=Session)
 _URL = "sqlite+outrigger://"
+_ASYNC_URL = "sqlite+outrigger_async://"
 _FAILED_FLUSH = "a flush has failed, and the command has gone on. Write `with session.begin_nested():` around what may fail"
 _opening = contextvars.ContextVar[Reader]("opening")
 registry.register("sqlite.outrigger", "outrigger._dialect", "Dialect")
+registry.register("sqlite.outrigger_async", "outrigger._dialect", "AsyncDialect")
 
 
 @overload
@@ -62,7 +67,15 @@ def read_only_engine(client: AppClient | AsyncAppClient | Sandbox) -> Engine:
 
     Each statement sees all commands that have been answered, so two statements can see different states.
     """
-    return create_engine(_URL, creator=lambda: ReadingConnection(client), poolclass=pool.NullPool, edition=_EDITION)
+    return create_engine(_URL, creator=lambda: ReadingConnection(sender(client)), poolclass=pool.NullPool, edition=_EDITION)
+
+
+def async_read_only_engine(client: AppClient | AsyncAppClient | Sandbox) -> AsyncEngine:
+    """Like `read_only_engine`, for an `AsyncSession`. Other tasks run while a statement waits for the cluster."""
+    from sqlalchemy.ext.asyncio import AsyncEngine  # It needs greenlet, which other programs may lack.
+
+    return AsyncEngine(create_engine(_ASYNC_URL, creator=lambda: ReadingConnection(async_sender(client)),
+                                     poolclass=pool.NullPool, edition=_EDITION))
 
 
 @functools.cache

@@ -191,10 +191,14 @@ class AsyncAppClient(_Remote):
     async def _invoke_async(self, is_query: bool, function: Callable[..., Any], args: tuple[Any, ...],
                             kwargs: dict[str, Any]) -> Any:
         text = self._request(is_query, function, args, kwargs)
+        answer = await self._exchange_async(is_query, text, getattr(function, "__globals__", {}))
+        return describe(function).read_result(answer)
+
+    async def _exchange_async(self, is_query: bool, text: str, scope: dict[str, Any]) -> str:
         try:
             answer = await self._link().exchange(is_query, text.encode())
         except Refused as reason:
             if type(reason) is not Refused:
                 raise
-            raise refusal(str(reason), getattr(function, "__globals__", {})) from None
-        return describe(function).read_result(answer.decode(errors="replace"))
+            raise refusal(str(reason), scope) from None
+        return answer.decode(errors="replace")

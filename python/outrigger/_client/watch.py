@@ -142,8 +142,9 @@ class Watch:
             return
         if is_foreign:
             self._reject(reason)
-        elif name := msgspec.json.decode(document, type=_Problem).error:
-            self._final = named_refusal(name, reason, getattr(self._function.function, "__globals__", {}))
+        elif (problem := msgspec.json.decode(document, type=_Problem)).error:
+            scope = getattr(self._function.function, "__globals__", {})
+            self._final = named_refusal(problem.error, reason, scope, bytes(problem.attributes))
         else:
             self._final = kind(reason)
 
@@ -157,6 +158,7 @@ class Watch:
 class _Problem(msgspec.Struct):
     status: int = 422
     error: str = ""
+    attributes: msgspec.Raw = msgspec.Raw(b"{}")
 
 
 def follow(watch: Watch) -> Generator[Any, None, None]:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 import msgspec
 
 from .._base.errors import Refused, Unavailable
 from .._values.arguments import InvalidValue
+from .._values.for_clients import read_for_client
 from .._values.names import code_name
 from .transaction import Cancelled, CommandFailed, ConstraintFailed, GivenUp, TimedOut
 
@@ -30,7 +32,7 @@ def refusal(reason: str, scope: dict[str, Any]) -> Refused:
         if reason.startswith(("no room for writes: ", "paused: ")):
             return Unavailable(reason)
         return (CommandFailed if reason.startswith("not applied: ") else Refused)(reason)
-    return named_refusal(name, detail, scope)
+    return named_refusal(name, detail, scope, found.get("attributes", "{}"))
 
 
 def refusal_class(name: str, scope: dict[str, Any]) -> Any:
@@ -45,9 +47,16 @@ def refusal_class(name: str, scope: dict[str, Any]) -> Any:
     return (*own, *named, Refused)[0]
 
 
-def named_refusal(name: str, detail: str, scope: dict[str, Any]) -> Refused:
+def named_refusal(name: str, detail: str, scope: dict[str, Any], attributes: str | bytes = "{}") -> Refused:
+    """`attributes` is the JSON of those that the class has declared for clients."""
     own = refusal_class(name, scope)
+    values = read_for_client(own, attributes)
     if own.__str__ is not Exception.__str__:  # It may read attributes, which have not travelled.
         own = type(name, (own,), {"__str__": Exception.__str__})
+
     error: Refused = Exception.__new__(own, detail)  # Its `__init__` can have other parameters.
+    vars(error)["_outrigger_has_travelled"] = True
+    for attribute, value in values.items():
+        with contextlib.suppress(AttributeError):  # The class computes it in a property.
+            object.__setattr__(error, attribute, value)
     return error

@@ -21,7 +21,7 @@ from .._values.keys import with_key
 from .._values.messages import message_name, write_message
 from .._values.money import check_values
 from .._values.parameters import by_position, is_record, places
-from .._values.sql import Values, rows_from_sql
+from .._values.sql import Values, rows_from_sql, rows_of
 from .asks import Asks
 
 if TYPE_CHECKING:
@@ -164,7 +164,7 @@ class Reader:
         rows = db.sql("SELECT seat, guest FROM seats WHERE seat IN (?)", [7, 8])
         ```
         """
-        return self._rows(statement, values)[1]
+        return rows_of(self._execute(statement, values))
 
     def batch(self, *statements: tuple[str, Unpack[tuple[object, ...]]]) -> list[list[tuple[Any, ...]]]:
         """Like `sql` for each tuple of a statement and its values, but in one trip to the node. Returns the rows of each.
@@ -181,7 +181,7 @@ class Reader:
                 raise TypeError('batch needs a tuple for each statement, such as ("SELECT ?", 7). For a list, write batch(*list)')
             return self._statement(it[0], it[1:])
 
-        return [rows_from_sql(it["rows"]) for it in self._execute_all(map(request, statements))]
+        return [rows_of(it) for it in self._execute_all(map(request, statements))]
 
     def all(self, kind: type[T], statement: str, *values: object) -> list[T]:
         """Returns the rows as dataclasses or models, or the only column as this type.
@@ -257,13 +257,18 @@ class Reader:
         return answers
 
     def _statement(self, statement: str, values: Any) -> dict[str, Any]:
-        if _AS_THEY_ARE.issuperset(map(type, values)):
-            return {"sql": statement, "values": values}
-        if not _PLAIN.issuperset(map(type, values)):
-            statement, values = by_position(statement, values)
-            if Decimal in map(type, values):
-                check_values(statement, values, self._schema)
-        return {"sql": statement, "values": [*map(self._values.to_sql, values)]}
+        if not _AS_THEY_ARE.issuperset(map(type, values)):
+            if not _PLAIN.issuperset(map(type, values)):
+                statement, values = by_position(statement, values)
+                if Decimal in map(type, values) and not self._values.has_exact_amounts:
+                    check_values(statement, values, self._schema)
+            values = [*map(self._values.to_sql, values)]
+        return self._with_values(statement, values)
+
+    def _with_values(self, statement: str, values: Any) -> dict[str, Any]:
+        if self._values.has_exact_amounts:
+            return {"sql": statement, "values": values, "amounts": True}
+        return {"sql": statement, "values": values}
 
     def _schema(self) -> str:
         return " ".join(self.all(str, "SELECT sql FROM sqlite_schema WHERE type = 'table'"))

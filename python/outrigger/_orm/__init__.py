@@ -2,8 +2,9 @@
 
 - `kinds`: what PostgreSQL would take an expression for
 - `decimals`, `times`, `texts`, `json`: what to compile in its place
+- `stored`, `guards`: the values that a column takes; what fails as in PostgreSQL
 - `unlisted`, `compiler`: what is refused; applies all of these
 - `reading`: a connection that reads a running cluster
-- `definitions`, `declared`: the schema as SQLite has it, and as the models declare it
+- `definitions`, `declared`, `limits`: the schema as SQLite has it; as the models declare it; the checks for their types
 - `changes`, `conversions`, `rebuild`: what a table becomes; its values; the statements for that
 """

@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from .conversions import kind_of, members
 from .declared import Declared, is_same_type, with_stored_default
 from .definitions import Clause, Column, Index, Table
+from .limits import is_limit
 
 # The node warns of these types, so a rebuilt table gets those of its model.
 _FOREIGN_TYPES = ("NUMERIC", "DECIMAL", "MONEY", "UUID", "JSONB")
@@ -23,6 +24,7 @@ class Change:
     old: Table
     new: Table
     converted: list[str] = dataclasses.field(default_factory=list)  # If the table is rebuilt.
+    retyped: list[str] = dataclasses.field(default_factory=list)  # Their models have other types.
     needs_rebuild: bool = False
     notes: list[str] = dataclasses.field(default_factory=list)  # For the author to look at.
     undeclared: list[Clause] = dataclasses.field(default_factory=list)  # They stay.
@@ -50,12 +52,18 @@ def change_of(
     model: Declared,
     keys: Mapping[str, tuple[str, ...]],
     has_other_type: Callable[[Column], bool],
+    adds_limits: bool,
 ) -> Change:
     """`keys` has the primary key of each model. `has_other_type` asks Alembic about an old column."""
     new = Table(old.name, old.spelling, {}, [], old.options | model.table.options)
     change = Change(old, new, needs_rebuild=new.options != old.options)
     _merge_columns(change, model.table, has_other_type)
-    _merge_clauses(change, model.table, keys)
+
+    # A column that has lived without the limit of its type gets it only with a new type, or if the author asks.
+    limited = {*change.added, *change.retyped, *(it.owner for it in old.clauses if is_limit(it))}
+    wanted = [it for it in model.table.clauses if adds_limits or not is_limit(it) or it.owner in limited]
+    _merge_clauses(change, dataclasses.replace(model.table, clauses=wanted), keys)
+
     for key in change.added:
         is_filled = key == new.rowid_column or new.find("GENERATED", key)
         if is_filled or new.find("DEFAULT", key):
@@ -80,6 +88,7 @@ def _merge_columns(change: Change, model: Table, has_other_type: Callable[[Colum
         else:
             new = dataclasses.replace(old, comment=new.comment)
         change.new.columns[key] = new
+        change.retyped += [key] * is_changed
         change.needs_rebuild |= is_changed
     for key, new in model.columns.items():
         change.new.columns.setdefault(key, new)
@@ -120,7 +129,7 @@ def _merge_clauses(change: Change, model: Table, keys: Mapping[str, tuple[str, .
 
 def _says(it: Clause, wanted: Clause, change: Change, keys: Mapping[str, tuple[str, ...]]) -> bool:
     """Whether a clause of the table has all that this clause of the model has."""
-    if it.kind != wanted.kind or _is_outdated(it, change):
+    if it.kind != wanted.kind or is_limit(it) != is_limit(wanted) or _is_outdated(it, change):
         return False
     if it.kind == "REFERENCES":
         parent = it.parent if it.parent[1:] else it.parent + keys.get(it.parent[0], ())
@@ -165,7 +174,7 @@ def _follows_model(it: Clause, model: Table) -> bool:
 
 
 def _replaces(new: Clause, it: Clause, table: Table) -> bool:
-    if new.kind != it.kind:
+    if new.kind != it.kind or is_limit(new):
         return False
     if it.kind == "CHECK":
         columns = [{*table.columns} & clause.mentions for clause in (new, it)]

@@ -1,7 +1,8 @@
 """Compiles statements so that they give what PostgreSQL gives, and refuses what it cannot.
 
 `kinds` says what each expression is. `decimals`, `times`, `texts` and `json` say what to compile
-in its place, and `unlisted` refuses what is wrong for several of these kinds.
+in its place, `guards` lets it fail as in PostgreSQL, and `unlisted` refuses what is wrong for
+several of these kinds.
 """
 
 from __future__ import annotations
@@ -16,12 +17,13 @@ from sqlalchemy import select, types, util
 from sqlalchemy.dialects.sqlite.base import SQLiteCompiler
 from sqlalchemy.sql import elements, operators, selectable
 
+from . import guards, limits, texts
 from . import json as _json
-from . import texts
-from .decimals import Decimals, collated, decimal, has_collation, rounding
+from .decimals import Decimals, collated, decimal, has_collation
 from .kinds import (
     BETWEEN,
     DATED,
+    OF_TRUTHS,
     TEMPORAL,
     TIMES,
     Call,
@@ -37,8 +39,9 @@ from .kinds import (
     others,
     selects,
 )
+from .stored import processor
 from .times import Times, name_of, padded
-from .unlisted import check_operator, check_order, check_texts
+from .unlisted import FLOAT_AS_TEXT, check_operator, check_order, check_texts
 
 # mypy: disable-error-code="no-untyped-call, no-any-return"
 
@@ -73,6 +76,9 @@ _DISTINCT_ON = (
     "SQLite has no DISTINCT ON, and would compare whole rows. "
     "Keep the rows in which func.row_number().over(partition_by=…, order_by=…) is 1"
 )
+_INTEGERS = (types.Integer, types.BigInteger, types.SmallInteger)
+_DIVISIONS = (operators.truediv, operators.floordiv, operators.mod)
+_LAST_NAME = re.compile(r'( AS |\.)("(?:[^"]|"")*"|[^\W\d]\w*)$')
 _RANGE_WITH_OFFSET = re.compile(r"RANGE BETWEEN .*(?<!UNBOUNDED) (PRECEDING|FOLLOWING)")
 
 
@@ -107,6 +113,10 @@ class Compiler(SQLiteCompiler):
         self.kinds = Kinds(dialect)
         self._decimals, self._times = Decimals(self.kinds), Times(self.kinds)
         self._is_for_schema = statement is None
+        # A check or an index keeps the text that it has in existing tables.
+        self._has_guards = self.kinds.has_edition and not self._is_for_schema
+        self._stored_parameters: dict[str, Any] = {}  # The type of the column, by the key of the parameter.
+        self._unions: list[tuple[int, list[int]]] = []  # The depth of each, and its columns that mix amounts with integers.
         super().__init__(dialect, statement, *more, **kw)
 
     def visit_outrigger_sql(self, it: Sql, **kw: Any) -> str:
@@ -145,7 +155,10 @@ class Compiler(SQLiteCompiler):
             check_order(self.kinds, [it.left, *others(it)])
         if parts := operands(it):
             is_of_times = TEMPORAL.intersection(map(self.kinds.of, parts))
-            return (self._times if is_of_times else self._decimals).arithmetic(it)
+            found = (self._times if is_of_times else self._decimals).arithmetic(it)
+            if self._has_guards and it.operator in _DIVISIONS and not isinstance(found, Sql):
+                found.right = guards.divisor(self.kinds, found.right)
+            return found
         if it.operator in _COMPARISONS and not isinstance(bare(it.left), elements.Tuple):
             kinds = {*map(self.kinds.of, [it.left, *others(it)])}
             if Kind.DECIMAL in kinds:
@@ -167,6 +180,9 @@ class Compiler(SQLiteCompiler):
             return self.process(self._times.negated(unary.element), **kw)
         sql = self.process(unary.element, **kw)
         return collated(f"decimal_sub(0, {sql})") if kind is Kind.DECIMAL else f"-{sql}"
+
+    def visit_exists_unary_operator(self, unary: Any, operator: Any, **kw: Any) -> str:
+        return f"EXISTS {self.process(unary.element, **{**kw, 'outrigger_list': unary.element})}"
 
     def visit_in_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
         kw["outrigger_list"] = binary.right
@@ -234,6 +250,10 @@ class Compiler(SQLiteCompiler):
         is_of_texts = not {Kind.DECIMAL, *TEMPORAL}.intersection(map(self.kinds.of, call.arguments))
         if call.name in ("lower", "upper") and is_of_texts and self.kinds.has_edition:
             return call.of(f"unicode_{call.name}", *call.arguments)
+        if call.name in OF_TRUTHS:
+            return call.of(OF_TRUTHS[call.name], *call.arguments)
+        if self._has_guards and (found := guards.text_function(self.kinds, call)) is not it:
+            return found
         found = self._decimals.call(call)
         return self._times.call(call) if found is it else found
 
@@ -301,6 +321,8 @@ class Compiler(SQLiteCompiler):
         is_list = kw.pop("outrigger_list", None) is grouping
         sql = super().visit_grouping(grouping, *more, **kw)
         is_value = isinstance(grouping, selectable.ScalarSelect) and not is_list
+        if is_value and self._has_guards and not guards.has_one_row(grouping.element):
+            sql = guards.one_row(sql)
         return self._finished(grouping, sql) if is_value else sql
 
     def visit_label(self, label: Any, *more: Any, **kw: Any) -> str:
@@ -324,17 +346,38 @@ class Compiler(SQLiteCompiler):
         return super().render_literal_value(value, type_)
 
     def visit_compound_select(self, cs: Any, *more: Any, **kw: Any) -> str:
-        for column in zip(*(it.selected_columns for it in selects(cs))):
+        is_flat = all(isinstance(it, selectable.Select) for it in cs.selects)
+        mixed = []
+        for at, column in enumerate(zip(*(it.selected_columns for it in selects(cs)))):
             # The first part gives the column its collation, so even its NULL needs a type.
             kinds = {self.kinds.of(it) for it in column if not is_null(it)}
             is_decimal = self.kinds.of(column[0]) is Kind.DECIMAL and len(kinds) == 1
-            if Kind.DECIMAL in kinds and not is_decimal or Kind.DATE in kinds and kinds & TIMES:
+            is_mixed = Kind.DECIMAL in kinds and not is_decimal
+            if is_mixed and kinds <= {Kind.DECIMAL, Kind.INTEGER} and is_flat and self.kinds.has_edition:
+                mixed.append(at)
+            elif is_mixed or Kind.DATE in kinds and kinds & TIMES:
                 name = name_of(max(kinds))
                 self.kinds.refuse(
                     f"SQLite cannot compare the values of a column that is {name} only in some "
                     f"parts of a {cs.keyword.value}. Write cast(…, {name}) in the other parts"
                 )
-        return super().visit_compound_select(cs, *more, **kw)
+
+        is_result = not self.stack
+        self._unions.append((len(self.stack), mixed))
+        sql = super().visit_compound_select(cs, *more, **kw)
+        self._unions.pop()
+        for at in mixed if is_result else ():
+            if self.kinds.of_type((column := self._result_columns[at]).type) is not Kind.DECIMAL:
+                self._result_columns[at] = column._replace(type=types.Numeric())
+        return sql
+
+    def _compose_select_body(self, text: str, select: Any, state: Any, columns: list[str], *more: Any) -> str:
+        """Makes amounts of the integers that a union mixes with amounts."""
+        depth, mixed = self._unions[-1] if self._unions else (0, [])
+        for at in mixed if len(self.stack) == depth + 2 else ():
+            value, label = _value_and_label(columns[at])
+            columns[at] = collated(value) + label
+        return super()._compose_select_body(text, select, state, columns, *more)
 
     def _add_to_result_map(self, keyname: Any, name: Any, objects: Any, type_: Any) -> None:
         declared = self.kinds.of_type(type_)
@@ -349,13 +392,22 @@ class Compiler(SQLiteCompiler):
             if is_float and self.kinds.has_edition:
                 right = types.Numeric(asdecimal=False)
             type_ = type_ if right is None else _in_place_of(type_, right)
+        elif type(type_) in _INTEGERS and self._has_guards and any(guards.can_overflow(self.kinds, it) for it in expressions):
+            type_ = guards.ComputedInteger()
         super()._add_to_result_map(keyname, name, objects, type_)
 
     # Conversions
 
     @_in_its_own_order
     def visit_cast(self, cast: Any, **kw: Any) -> str:
-        found = self._converted(_typed(cast.clause, cast.type), cast.type)
+        found = self._converted(value := _typed(cast.clause, cast.type), cast.type)
+        type_ = self.kinds.stored_type(cast.type)
+        if self._has_guards and isinstance(type_, types.String):
+            found = Sql("CAST({} AS TEXT)", value) if found is None and type_.length else found
+            if isinstance(type_, types.Enum):
+                found = guards.member(found, type_)
+            elif type_.length:
+                found = Sql(f"substr({{}}, 1, {type_.length:d})", found)
         return super().visit_cast(cast, **kw) if found is None else self.process(found, **kw)
 
     def _converted(self, it: Any, type_: Any) -> Any:
@@ -365,6 +417,10 @@ class Compiler(SQLiteCompiler):
             return self._times.converted(it, target)
         if source in TEMPORAL and target in (Kind.INTEGER, Kind.FLOAT, Kind.DECIMAL):
             self.kinds.refuse(f"SQLite casts {name_of(source)} to its year. Write extract()")
+        if target in (Kind.INTEGER, Kind.FLOAT) and source is Kind.TEXT and self._has_guards:
+            return guards.number_of_text(it, target)
+        if target is Kind.DECIMAL and source is Kind.FLOAT and self._has_guards:
+            it = Sql("iif(({0}) IS NULL, NULL, printf('%.15g', {0}))", it)  # The digits that are certain.
         if target is Kind.DECIMAL:
             return self._decimals.converted(it, type_)
         if target is Kind.UUID and source is not Kind.UUID:
@@ -380,18 +436,21 @@ class Compiler(SQLiteCompiler):
         if target is Kind.INTEGER and source is not Kind.DECIMAL and Call(bare(it)).name == "avg":
             return Sql("CAST(round({}) AS INTEGER)", it) if self.kinds.has_edition else None
         if target is Kind.INTEGER and source is Kind.FLOAT and self.kinds.has_edition:
-            return Sql(_ROUNDED, it)
+            return Sql(_ROUNDED, guards.within_integers(it) if self._has_guards else it)
         if target is Kind.INTEGER and source is Kind.DECIMAL and self.kinds.has_edition:
             return Sql("CAST({} AS INTEGER)", decimal("decimal_round({}, 0)", it))
         return self._as_text(it, source) if target is Kind.TEXT else None
 
     def _as_text(self, it: Any, kind: Kind) -> Any:
         has_scale = is_stored(it) or is_bind(it) or Call(bare(it)).name == "round"
+        has_scale |= isinstance(bare(it), elements.Cast) and self.kinds.has_edition and getattr(it.type, "scale", None) is not None
         if kind is Kind.INTERVAL or kind is Kind.DECIMAL and not has_scale:
             advice = "Write func.round(…, SCALE) first" if kind is Kind.DECIMAL else "Use Python"
             self.kinds.refuse(f"this {name_of(kind)} has another text than in PostgreSQL. {advice}")
         if not self.kinds.has_edition:
             return None
+        if kind is Kind.FLOAT and self._has_guards:
+            self.kinds.refuse(FLOAT_AS_TEXT)
         if kind in TIMES:
             return self._times.as_text(it)
         template = {
@@ -407,12 +466,15 @@ class Compiler(SQLiteCompiler):
     def _bind_processors(self) -> Any:
         found = dict(SQLiteCompiler._bind_processors.fget(self))
         for it, name in self.bind_names.items():
-            if it._is_crud and self.kinds.of(it) is Kind.DECIMAL:
-                scale = self._decimals.scale(it.type)
-                found[name] = found[name] if scale is None else rounding(found[name], scale)
+            type_ = it.type if it._is_crud else self._stored_parameters.get(it.key)
+            if type_ is not None and (convert := processor(self.kinds, type_, found.get(name))):
+                found[name] = convert
         return found
 
-    def stored(self, it: Any, type_: Any) -> Any:
+    def _needs_cast(self, it: Any, type_: Any) -> bool:
+        return self.stored(it, type_, may_check=False) is not it
+
+    def stored(self, it: Any, type_: Any, may_check: bool = True) -> Any:
         """Returns what to store in a column of this type in place of `it`."""
         if not isinstance(it, elements.ClauseElement) or is_null(it):
             return it
@@ -420,6 +482,10 @@ class Compiler(SQLiteCompiler):
             return it
         value, target = _typed(it, type_), self.kinds.of_type(type_)
         kinds = {self.kinds.of(value), target}
+        if isinstance(value, elements.BindParameter) and len(kinds) == 1:
+            self._stored_parameters[value.key] = type_
+        elif may_check and not self._is_for_schema and (checked := self._checked(value, type_)) is not None:
+            return checked
         if target is Kind.DECIMAL and self.kinds.has_edition:
             scale = self._decimals.scale(type_)
             fits = is_stored(it) and len(kinds) == 1 and self._decimals.scale(value.type) == scale
@@ -427,6 +493,22 @@ class Compiler(SQLiteCompiler):
         is_of_dates = Kind.DATE in kinds and len(kinds) == 2 and kinds <= DATED
         is_cast = self.kinds.has_edition and self.kinds.of(value) in _CAST_TO.get(target, ())
         return self._converted(value, type_) if is_of_dates or is_cast else it
+
+    def _checked(self, it: Any, type_: Any) -> Any:
+        """For each program: no column gets what its model could not read, and no integer gets a fraction."""
+        source, stored = self.kinds.of(it), self.kinds.stored_type(type_)
+        if isinstance(stored, types.Enum):
+            is_copy = is_stored(it) and getattr(it.type, "enums", None) == stored.enums
+            return None if is_copy or isinstance(it, elements.Cast) and self._has_guards else guards.member(it, stored)
+        if self.kinds.of_type(type_) is not Kind.INTEGER:
+            return None
+        if guards.can_overflow(self.kinds, it):
+            return guards.without_overflow(it)
+        if source is Kind.FLOAT and not self.kinds.has_edition:
+            return Sql(_ROUNDED, it)
+        if source is Kind.DECIMAL and not self.kinds.has_edition:
+            return Sql("CAST(round(CAST({} AS REAL)) AS INTEGER)", it)
+        return None
 
     def _stored_all(self, statement: Any, values: Any) -> Any:
         """`values` is a dict or a list of pairs. A key is a column, or the name of an attribute."""
@@ -443,7 +525,7 @@ class Compiler(SQLiteCompiler):
             default = getattr(column, "onupdate" if statement.is_update else "default", None)
             it = getattr(default, "arg", None)
             is_open = isinstance(it, elements.ColumnElement) and not isinstance(it, elements.Cast)
-            if is_open and self.stored(it, column.type) is not it:
+            if is_open and self._needs_cast(it, column.type):
                 self.kinds.refuse(
                     f"SQLite would not convert the default of {column} to the type of that "
                     f"column. Write cast(…, {column.type!r})"
@@ -458,6 +540,7 @@ class Compiler(SQLiteCompiler):
         return super().visit_update(self._with_stored(update_stmt), *more, **kw)
 
     def visit_insert(self, insert_stmt: Any, *more: Any, **kw: Any) -> str:
+        limits.check_insert(self.kinds, insert_stmt.table, _given_keys(insert_stmt) | {*(self.column_keys or ())})
         copy = self._with_stored(insert_stmt)
         copy._multi_values = tuple(
             [self._stored_row(copy, row) for row in rows] for rows in copy._multi_values
@@ -471,7 +554,7 @@ class Compiler(SQLiteCompiler):
         if any(isinstance(it, elements.TextClause) for it in given):
             # A subquery has no column for a text(), so nothing can be put around the values.
             for name, it in zip(names, given) if len(names) == len(given) else ():
-                if self.stored(it, _type_of_column(insert, name)) is not it:
+                if self._needs_cast(it, _type_of_column(insert, name)):
                     self.kinds.refuse(
                         f"SQLite would not convert the value for {name} to the type of that "
                         "column. In this SELECT, write literal_column() in place of text()"
@@ -495,6 +578,21 @@ class Compiler(SQLiteCompiler):
             values = [(key, _as_element(it)) for key, it in values]
         copy.update_values_to_set = self._stored_all(self.stack[-1]["selectable"], values)
         return super().visit_on_conflict_do_update(copy, **kw)
+
+
+def _value_and_label(column: str) -> tuple[str, str]:
+    """Divides the SQL of a selected column. A plain column gets its name as its label."""
+    if not (name := _LAST_NAME.search(column)):
+        return column, ""
+    return column[: name.start()] if name[1] == " AS " else column, f" AS {name[2]}"
+
+
+def _given_keys(insert: Any) -> set[str]:
+    """Returns the keys of the columns for which the statement itself has values."""
+    given = [*(insert._values or ()), *(insert._select_names or ())]
+    for first, *_ in insert._multi_values[:1]:
+        given += first if isinstance(first, dict) else [*insert.table.c][: len(first)]
+    return {getattr(it, "key", it) for it in given}
 
 
 def _type_of_column(statement: Any, key: Any) -> Any:

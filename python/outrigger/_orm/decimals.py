@@ -9,7 +9,7 @@ import functools
 import itertools
 import re
 from collections.abc import Callable
-from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal
+from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal, InvalidOperation
 from typing import Any
 
 from sqlalchemy import types
@@ -53,10 +53,13 @@ class Numeric(types.Numeric[Any]):
         def write(value: Any) -> str | None:
             if value is None:
                 return None
-            number = Decimal(repr(value) if isinstance(value, float) else value)
+            try:
+                number = Decimal(repr(value) if isinstance(value, float) else value)
+            except InvalidOperation:
+                raise dbapi.DataError(f"an amount has to be a number such as 12.50, and not {value[:40]!r}") from None
             if not number.is_finite() or abs(number.adjusted()) > 10_000:
                 raise dbapi.DataError(f"{number} is no finite number, or has too many digits")
-            return f"{number:f}"
+            return f"{_without_minus_zero(number):f}"
 
         return write
 
@@ -72,11 +75,15 @@ class Numeric(types.Numeric[Any]):
                 return None if value is None else float(value)
             if isinstance(value, float):  # From a column that another driver has created.
                 return Decimal(repr(value) if scale is None else f"{value:.{scale}f}")
-            number = Decimal(value)
+            number = _without_minus_zero(Decimal(value))
             is_short = scale and -int(number.as_tuple().exponent) < scale
             return Decimal(f"{number:.{scale}f}") if is_short else number
 
         return read
+
+
+def _without_minus_zero(number: Decimal) -> Decimal:
+    return number.copy_abs() if number.is_zero() else number
 
 
 def rounding(write: Any, scale: int) -> Callable[[Any], str | None]:
@@ -84,7 +91,7 @@ def rounding(write: Any, scale: int) -> Callable[[Any], str | None]:
 
     def write_rounded(value: Any) -> str | None:
         text = write(value)
-        return None if text is None else f"{context.quantize(Decimal(text), step):f}"
+        return None if text is None else f"{_without_minus_zero(context.quantize(Decimal(text), step)):f}"
 
     return write_rounded
 
@@ -142,7 +149,9 @@ class Decimals:
     def _as_number(self, it: Any) -> Any:
         """The node refuses to turn a decimal into a float unless the statement says so."""
         needs_cast = self._is_collated(it) and (self._kinds.has_edition or not is_stored(it))
-        return Sql("CAST({} AS NUMERIC)", it) if needs_cast else it
+        # With the edition, the node keeps a cast to NUMERIC exact.
+        name = "REAL" if self._kinds.has_edition else "NUMERIC"
+        return Sql(f"CAST({{}} AS {name})", it) if needs_cast else it
 
     def comparison(self, it: Any) -> Any:
         def other(value: Any) -> Any:

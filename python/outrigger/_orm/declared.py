@@ -18,6 +18,7 @@ from .conversions import FALSE, OWN_TYPE, TRUE, kind_of, literal
 from .decimals import Decimals, rounding
 from .definitions import Clause, Column, Expression, Index, Table, clause
 from .kinds import Kind, Kinds
+from .limits import counter_of, first_number, limit_of, problem_of_counter
 
 # SQLite would turn some texts in such a column into numbers, so the node warns of these names.
 _BETTER_TYPES = {"UUID": "CHAR(32)", "JSONB": "JSON"}
@@ -55,10 +56,26 @@ class Declared:
             # No other name of the type numbers new rows, and this one has 64 bits, too.
             if columns[key] is model.autoincrement_column and kind_of(column) == "integer":
                 column.type = "INTEGER"
+            table.clauses += filter(None, [limit_of(Kinds(dialect), columns[key], column)])
         table.clauses = [with_stored_default(it, table) for it in table.clauses]
         for it in table.clauses:
             it.has_comment = it.kind in _WITH_COMMENT
         return cls(model, table, indexes, columns, dialect, refusal)
+
+    def creation(self) -> list[str]:
+        """Returns the statements that create the table, and let its key count from the start of its sequence."""
+        key = self.table.rowid_column
+        if key is None or counter_of(self.columns[key]) is None or problem_of_counter(self.columns[key]):
+            return [self.table.sql(self.table.spelling)]
+
+        others = [it for it in self.table.clauses if it.kind != "PRIMARY"]
+        table = dataclasses.replace(self.table, clauses=[clause("PRIMARY KEY AUTOINCREMENT", key), *others])
+        last = first_number(self.columns[key]) - 1
+        start = f"INSERT INTO sqlite_sequence VALUES ({literal(table.name)}, {last})"
+        return [table.sql(table.spelling), *([start] if last else [])]
+
+    def counter_notes(self) -> list[str]:
+        return [*filter(None, map(problem_of_counter, self.columns.values()))]
 
     def python_default(self, key: str) -> Clause | None:
         """Returns a `DEFAULT` that gives the existing rows what Python would give a new row."""

@@ -72,6 +72,7 @@ CHOICES = {
 # These functions of a decimal are exact only with the edition. Without it, they return floats.
 EXACT_WITH_EDITION = ("avg", "round", "abs", "floor", "ceil", "ceiling")
 BETWEEN = (operators.between_op, operators.not_between_op)
+OF_TRUTHS = {"bool_or": "max", "bool_and": "min", "every": "min"}
 NOW = ("now", "current_timestamp")
 FRACTIONAL_FIELDS = ("second", "epoch")
 
@@ -297,6 +298,10 @@ class Kinds:
             return Kind.ZONED if self.has_edition else Kind.TIME
         if not call.arguments or declared is Kind.TEXT:
             return declared
+        if call.name in OF_TRUTHS:
+            return Kind.BOOLEAN
+        if call.name == "date_part":
+            return Kind.FLOAT
         if call.name in _DECIMAL_FUNCTIONS and self.has_edition:
             return Kind.DECIMAL
         if call.name == "date_trunc":

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Callable
 from typing import Any
 
 import msgspec
+from sqlalchemy.util import await_only
 
 from .. import dbapi
 from .._base.errors import Committed, Refused, Unknown
-from .._client.app_clients import Caller
+from .._client.app_clients import AppClient, AsyncAppClient, Caller
 from .._functions.transaction import Reader
 from .._values.arguments import encode
 from .._values.parameters import tokens
@@ -24,18 +27,39 @@ _ADVICE = (
 )
 
 
+def sender(client: Caller) -> Callable[[str], str]:
+    return lambda query: client._exchange(True, query, {})
+
+
+def async_sender(client: Caller) -> Callable[[str], str]:
+    """Its function lets other tasks run while it waits. It works only within the asyncio of SQLAlchemy."""
+    if isinstance(client, AsyncAppClient):
+        return lambda query: await_only(client._exchange_async(True, query, {}))
+    if isinstance(client, AppClient):
+        return lambda query: await_only(asyncio.to_thread(sender(client), query))
+    return sender(client)  # A sandbox answers at once, and is not for several threads.
+
+
+class _Cursor(dbapi.Cursor):
+    async def _async_soft_close(self) -> None:
+        """SQLAlchemy awaits it after each statement of an `AsyncSession`."""
+
+
 class ReadingConnection(dbapi.Connection):
     """It holds nothing open: each statement is one request of the client."""
 
-    def __init__(self, client: Caller) -> None:
+    def __init__(self, send: Callable[[str], str]) -> None:
         def ask(request: dict[str, Any]) -> Any:
             text = f"outrigger.sql {encode(request).decode()}"
             try:
-                return msgspec.json.decode(client._exchange(True, text, {}))
+                return msgspec.json.decode(send(text))
             except (Unknown, Committed) as error:  # A read has changed nothing.
                 raise Refused(str(error)) from None
 
         super().__init__(Reader(ask, 0, Values("sqlite")))
+
+    def cursor(self) -> dbapi.Cursor:
+        return _Cursor(self._send)
 
     def commit(self) -> None: ...
     def rollback(self) -> None: ...

@@ -8,6 +8,7 @@ import re
 from .changes import Change
 from .conversions import convert, literal
 from .definitions import Table, names_in
+from .limits import is_limit
 
 _STOPS = """\
 CREATE TEMP TABLE _stops (reason TEXT);
@@ -121,12 +122,25 @@ def _values(migration: Migration, change: Change) -> dict[str, str]:
                 "To keep the data under another name, write ALTER TABLE … RENAME COLUMN",
                 rows,
             )
+    _stop_at_limits(migration, change, values)
     key = new.rowid_column or ""
     if key in old.columns and key != old.rowid_column and not old.find("NOT NULL", key):
         # SQLite would invent a number for each NULL.
         rows = f"{old.spelling} WHERE {old.columns[key].spelling} IS NULL"
         migration.stop(f"{change.place(key)} is the key now, but a row has NULL", "Fill it first", rows)
     return values
+
+
+def _stop_at_limits(migration: Migration, change: Change, values: dict[str, str]) -> None:
+    """The check itself would fail, too, but would not say which rows to correct."""
+    kept = {it.value.exact for it in change.old.clauses if is_limit(it)}
+    for it in filter(is_limit, change.new.clauses):
+        column = change.new.columns[it.owner or ""]
+        # A value that is converted has a stop of its own, which has to come first.
+        if it.value.exact not in kept and values.get(column.spelling) == column.spelling:
+            condition = it.text.partition('" CHECK ')[2]
+            reason = f"{change.place(it.owner or '')} has a value beyond the limit of its type"
+            migration.stop(reason, "Correct the rows that this statement finds", f"{change.old.spelling} WHERE NOT {condition}")
 
 
 def _value(migration: Migration, change: Change, key: str, rows: str) -> str:

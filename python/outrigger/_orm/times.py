@@ -50,6 +50,12 @@ _SHORTEST = "rtrim(rtrim({}, '0'), '.')"
 _ISO_FIELDS = {"isodow": "%u", "isoyear": "%G", "week": "%V"}
 _LENGTHS = {"year": 4, "quarter": 7, "month": 7, "week": 10, "day": 10}
 _LENGTHS |= {"hour": 13, "minute": 16, "second": 19}
+_OF_CLOCK = ("hour", "minute", "second")
+_PARTS = {
+    Kind.INTERVAL: ("epoch",),
+    Kind.CLOCK: _OF_CLOCK,
+    Kind.TIME: ("year", "quarter", "month", "day", "dow", "doy", *_ISO_FIELDS, *_OF_CLOCK, "epoch"),
+}
 _OTHER_UNIT = f"date_trunc knows {', '.join(_LENGTHS)}, but not"
 # SQLite's own functions for times, and those that take the text of a time as it is.
 _OF_TEXTS = re.compile(
@@ -232,6 +238,8 @@ class Times:
             return Sql("strftime('%Y-%m-%d %H:%M:%f000', 'now')")
         if name == "date_trunc" and len(kinds) == 2 and kinds[1] in DATED:
             return self._truncated(*call.arguments)
+        if name == "date_part" and len(kinds) == 2 and kinds[1] in TEMPORAL and self._kinds.has_edition:
+            return self._part(*call.arguments)
         if name == "sum" and kinds == [Kind.INTERVAL]:
             return _from_microseconds(call.of(name, *call.changed(self._microseconds)))
         if name == "nullif" and TIMES.intersection(kinds) and DATED.issuperset(kinds):
@@ -258,10 +266,19 @@ class Times:
         rest = f"substr('0000-01-01 00:00:00.000000', {length} + 1)"
         return Sql(f"(substr({start}, 1, {length}) || {rest})", unit, self.comparable(time))
 
+    def _part(self, field: Any, time: Any) -> Sql:
+        """Like `extract`, but it gives a float, and its field is a parameter."""
+        fields = _PARTS.get(self._kinds.of(time), _PARTS[Kind.TIME])
+        cases = " ".join(f"WHEN '{name}' THEN CAST({{{at}}} AS REAL)" for at, name in enumerate(fields, 1))
+        other = _failure(f"here date_part knows {', '.join(fields)}, but not", "{0}")
+        moment = elements.Cast(time, types.DateTime()) if self._kinds.of(time) is Kind.DATE else time
+        parts = (elements.Extract(name, moment) for name in fields)
+        return Sql(f"CASE lower({{0}}) {cases} ELSE {other} END", field, *parts)
+
     def extracted(self, it: elements.Extract) -> Any:
         field, kind = it.field.lower(), self._kinds.of(it.expr)
         if kind in (Kind.INTERVAL, Kind.CLOCK):
-            listed = ("epoch",) if kind is Kind.INTERVAL else ("hour", "minute", "second")
+            listed = _PARTS[kind]
             if field not in listed:
                 self._kinds.refuse(
                     f"SQLite cannot extract {field} from {name_of(kind)}, only {', '.join(listed)}"

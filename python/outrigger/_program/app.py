@@ -34,10 +34,11 @@ from .._values.keys import check_key
 from .._values.models import REFERENCE
 from .._values.money import FloatWarning
 from .._values.names import Dropped, code_name, rename, rename_in_schemas
-from .._values.sql import Times, Values, values_with
+from .._values.sql import Times, Values, values_with, with_amounts
 from .._workflows import bytecode
 from .._workflows.replay import wake
 from .conversation import (
+    LEVEL_OF_AMOUNTS,
     LEVEL_OF_EDITIONS,
     LEVEL_OF_RESULTS,
     Conversation,
@@ -382,6 +383,8 @@ class App:
         it = self._describe(kind, name, is_checked)
         is_exact = kind in ("query", "step") or request.level >= _LEVEL_OF_EXACT_TYPES
         function, values = it.function, self._rules(request.level, not request.without_edition, is_exact, is_checked)
+        if request.amounts and (kind == "query" or request.level >= LEVEL_OF_EDITIONS):
+            values = with_amounts(values, kind == "query" or request.level >= LEVEL_OF_AMOUNTS, bool(self._edition))
         try:
             args = (it.keywords(it.read_args(request.args, kind == "query")) if kind in ("command", "query")
                     else carrier.read_keywords(it, request.args, values.is_strict, kind != "outcome"))

@@ -17,11 +17,13 @@ from .._functions.refusals import kind_of
 from .._functions.transaction import NotFound
 from .._values.arguments import encode, short_text
 from .._values.attributes import write_attributes
+from .._values.for_clients import write_for_client
 from .._values.money import untold
 
 _SHORTAGES = (errno.EIO, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOSPC)
 LEVEL_OF_RESULTS = 9
 LEVEL_OF_EDITIONS = 13
+LEVEL_OF_AMOUNTS = 14
 tracebacks = Tracebacks()
 
 
@@ -48,6 +50,7 @@ class Request(msgspec.Struct):
     proof: Proof | None = None
     level: int = 0
     lists: bool = False
+    amounts: bool = False  # The node gives the amounts in a statement their types.
     done: Any = None
 
 
@@ -86,6 +89,11 @@ class Conversation:
         is_bug = isinstance(error, NotFound) and request.work and request.kind != "step"
         if isinstance(error, Refused) and not is_bug:
             data = write_attributes(error) if request.kind == "step" and request.level >= LEVEL_OF_EDITIONS else {}
+            if request.kind in ("command", "query") and not request.work:
+                try:
+                    data = write_for_client(error)
+                except TypeError as problem:
+                    return self._failed(problem)
             return {"refused": short_text(str(error)), "kind": kind_of(error), **data}
         end = {"error": short_text(self._report(error, request)), "traceback": traceback_of(error)}
         if request.level >= LEVEL_OF_RESULTS and _is_trouble(error):

@@ -4,6 +4,7 @@
 - `sql`, `parameters`, `money`: the values and rows of SQL; named values and lists; warnings about floats
 - `carrier`, `differences`, `tagged`, `unread`: lets a value arrive equal at another of the program's functions
 - `keys`, `messages`, `attributes`, `classes`: the key of an effect; messages and refusals of workflows, and their classes
+- `for_clients`: the attributes that a refusal brings to its client
 - `names`: stable names, which stay when the code gets others
 - `models`, `constraints`, `survey`, `shapes`: types with pydantic; the declared fields of a type
 """

@@ -1,4 +1,8 @@
-"""Warns where a `Decimal` meets the floats of SQLite, or its order of texts. With the edition, that is an error."""
+"""Warns where a `Decimal` meets the floats of SQLite, or its order of texts. With the edition, that is an error.
+
+From level 14 on, the node makes such statements exact for a program with the edition. So `check_values`, which
+goes only by the neighbours of a parameter, is the guard for other programs, and for older nodes.
+"""
 
 from __future__ import annotations
 

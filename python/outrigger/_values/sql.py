@@ -13,6 +13,7 @@ import re
 import typing
 from collections.abc import Callable
 from datetime import datetime, timezone
+from decimal import Decimal
 from types import GenericAlias
 from typing import Any, Literal
 
@@ -30,6 +31,7 @@ from .survey import Survey, is_model
 Times = Literal["sqlite", "rfc3339"]
 _SPECIAL: dict[Any, Callable[[Any], Any]] = {"int": int, "float": float, "base64": base64.b64decode}
 _WITHOUT_ZONE = re.compile(r"\d{4}-\d\d-\d\d[ Tt]\d\d:\d\d:\d\d(\.\d+)?")
+_NUMBER = re.compile(r"-?[0-9]+(\.[0-9]+)?")
 _OF_PLAIN_JSON = (type(None), bool, int, float, str)
 _BYTES = (info.BytesType, info.ByteArrayType, info.MemoryViewType)
 _OF_JSON = (info.CollectionType, info.DictType, info.TupleType, info.NamedTupleType, info.StructType,
@@ -46,6 +48,8 @@ class Values:
     is_whole: bool = False  # From level 13 on, all nodes can read what `carrier` writes.
     is_strict: bool = False  # With the edition, a value that would arrive as another value is refused.
     is_proof: bool = False  # The run tells whether a version fits what is stored.
+    marks_decimals: bool = False  # The node takes a `Decimal` as such, and not only as a text.
+    has_exact_amounts: bool = False  # With the edition, from level 14 on, ordinary arithmetic on amounts is exact.
 
     @property
     def drops_nothing(self) -> bool:
@@ -63,6 +67,9 @@ class Values:
             return {"base64": base64.b64encode(value).decode()}  # pyright: ignore
         if isinstance(value, datetime):
             return self._time(value)
+        # Without the edition, a program goes on storing NaN as a text.
+        if isinstance(value, Decimal) and self.marks_decimals and (value.is_finite() or self.has_exact_amounts):
+            return {"decimal": Decimal.__str__(value)}
         if hasattr(value, "get_secret_value"):
             return self.to_sql(value.get_secret_value())
         plain = msgspec.to_builtins(by_stable_names(value), enc_hook=as_stored_whole if self.is_strict else as_stored)
@@ -119,6 +126,25 @@ class Values:
 values_with = functools.cache(Values)  # There are few kinds, and each command needs one.
 
 
+@functools.cache
+def with_amounts(rules: Values, has_level: bool, has_edition: bool) -> Values:
+    """Returns the rules for a node that gives amounts their types. `has_level`: it may use the functions of level 14."""
+    return dataclasses.replace(rules, marks_decimals=True, has_exact_amounts=has_level and has_edition)
+
+
+def rows_of(answer: dict[str, Any]) -> list[tuple[Any, ...]]:
+    """Returns the rows of an answer. What ordinary arithmetic has made of amounts stays a number: a `Decimal`."""
+    rows = rows_from_sql(answer["rows"])
+    if not (amounts := answer.get("amounts")):
+        return rows
+    return [tuple(_as_decimal(value) if at in amounts else value for at, value in enumerate(row)) for row in rows]
+
+
+def _as_decimal(value: Any) -> Any:
+    """A column can also have words, as `coalesce(sum(amount), 'n/a')` has."""
+    return Decimal(value) if type(value) is str and _NUMBER.fullmatch(value) else value
+
+
 def rows_from_sql(rows: list[list[Any]]) -> list[tuple[Any, ...]]:
     if len(rows) < 2:
         return [from_sql(rows[0])] if rows else []
@@ -166,7 +192,8 @@ def _reader(rules: Values, kind: Any, columns: tuple[str, ...]) -> Callable[[Any
         for at in exact:
             if type(row[at]) is float:
                 warn(f"SQLite has computed or stored {columns[at]} as a float, and it is read as a Decimal. "
-                     "Declare money TEXT COLLATE decimal, and write decimal_sum, decimal_add or decimal_mul")
+                     "Declare money TEXT COLLATE decimal. For a result without such a column, write "
+                     "decimal_add, decimal_mul or decimal_div")
         if texts:
             row = list(row)
             for at, read in texts:
