@@ -1,7 +1,7 @@
 import { App, Refused } from 'outrigger';
 
 const app = new App('seats', {
-  migrations: { 1: 'CREATE TABLE seats (seat INTEGER PRIMARY KEY, guest TEXT)' },
+  migrations: { 1: 'CREATE TABLE seats (seat INTEGER PRIMARY KEY, guest TEXT) STRICT' },
   edition: 2027,
 });
 

@@ -72,7 +72,9 @@ def read_only_engine(client: AppClient | AsyncAppClient | Sandbox) -> Engine:
 
 def async_read_only_engine(client: AppClient | AsyncAppClient | Sandbox) -> AsyncEngine:
     """Like `read_only_engine`, for an `AsyncSession`. Other tasks run while a statement waits for the cluster."""
-    from sqlalchemy.ext.asyncio import AsyncEngine  # It needs greenlet, which other programs may lack.
+    from sqlalchemy.ext.asyncio import (
+        AsyncEngine,  # It needs greenlet, which other programs may lack.
+    )
 
     return AsyncEngine(create_engine(_ASYNC_URL, creator=lambda: ReadingConnection(async_sender(client)),
                                      poolclass=pool.NullPool, edition=_EDITION))

@@ -41,7 +41,10 @@ KNOWN = [
     ("UPDATE lines SET amount = amount - $1 WHERE amount >= $1 AND $1 > 0 RETURNING amount", "-5"),
     ("SELECT sum(qty) FROM lines HAVING sum(qty) > $1", Decimal(9)),
     ("SELECT id FROM lines WHERE qty * 5 > $1", Decimal("9.5")),
-    ("WITH asked AS (SELECT $1 AS least) SELECT id FROM lines, asked WHERE asked.least < amount", Decimal(20)),
+    (
+        "WITH asked AS (SELECT $1 AS least) SELECT id FROM lines, asked WHERE asked.least < amount",
+        Decimal(20),
+    ),
     ("WITH bids(bid) AS (VALUES ($1), ($2)) SELECT max(bid) FROM bids", Decimal(10), Decimal(9)),
     ("SELECT sum(x) FROM (SELECT amount AS x FROM lines WHERE id < 3) t",),
     ("WITH t(x) AS (SELECT amount FROM lines WHERE id < 3) SELECT sum(x) FROM t",),
@@ -88,7 +91,10 @@ def answer(run: Callable[..., Any], statement: Statement) -> list[Any]:
     """Returns the rows of a statement, and then those of the table that it has changed."""
     rows = [[*map(comparable, row)] for row in run(statement.text, *statement.values)]
     written = run(f"SELECT * FROM {statement.written} ORDER BY id") if statement.written else []
-    return [*(rows if statement.is_ordered else sorted(rows)), *([*map(comparable, row)] for row in written)]
+    return [
+        *(rows if statement.is_ordered else sorted(rows)),
+        *([*map(comparable, row)] for row in written),
+    ]
 
 
 class Databases(NamedTuple):
@@ -103,7 +109,9 @@ class Databases(NamedTuple):
 
     def judge(self, statement: Statement) -> Verdict:
         try:
-            right = answer(lambda text, *values: self.theirs.execute(text, values).fetchall(), statement)
+            right = answer(
+                lambda text, *values: self.theirs.execute(text, values).fetchall(), statement
+            )
         except psycopg.Error as error:
             return Verdict("no answer", statement, str(error))
         finally:
@@ -120,14 +128,18 @@ class Databases(NamedTuple):
         if came == right:
             return Verdict("equal", statement)
         pairs = [pair for pair in zip(came, right) if pair[0] != pair[1]] or [(came, right)]
-        return Verdict("different", statement, "we have {}, and PostgreSQL has {}".format(*pairs[0]))
+        return Verdict(
+            "different", statement, "we have {}, and PostgreSQL has {}".format(*pairs[0])
+        )
 
     def judge_drawn(self, seed: int, count: int, all_forms: set[str]) -> Iterator[Verdict]:
         chance = random.Random(seed)
         for number in range(count):
             if number % STATEMENTS_OF_ROWS == 0:
                 self.fill(drawn_rows(chance))
-            while (verdict := self.judge(Drawing(chance, all_forms).statement())).name == "no answer":
+            while (
+                verdict := self.judge(Drawing(chance, all_forms).statement())
+            ).name == "no answer":
                 pass
             yield verdict
 

@@ -31,7 +31,10 @@ from support.judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 
 from outrigger import App, Refused, Sandbox, SqlError, Transaction
 
-pytestmark = [pytest.mark.first_python, pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SAWarning")]
+pytestmark = [
+    pytest.mark.first_python,
+    pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SAWarning"),
+]
 MOST_SHOWN = 30
 FAILURES = (TypeError, ValueError, SqlError, Refused, sa.exc.SQLAlchemyError)
 
@@ -66,7 +69,12 @@ class Row(Base):
 
 ROWS = Row.__table__
 COUNTED = [
-    sa.Table(name, Base.metadata, sa.Column("id", sa.Integer, counter, primary_key=True), sa.Column("n", sa.Integer))
+    sa.Table(
+        name,
+        Base.metadata,
+        sa.Column("id", sa.Integer, counter, primary_key=True),
+        sa.Column("n", sa.Integer),
+    )
     for name, counter in {
         "by_sequence": sa.Sequence("numbers", start=1000),
         "by_identity": sa.Identity(start=500),
@@ -76,10 +84,37 @@ COUNTED = [
 
 NUMBERS = [0, -7, 32767, 32768, 2**31 - 1, 2**31, -(2**31) - 1, 2**63 - 1, 2**63, 9999, 10000]
 NUMBERS += [0.5, 1.5, -2.5, 19.99 * 100, 0.1 + 0.2, 2.675, 1e10, 3.0]
-NUMBERS += map(Decimal, ["0.5", "-2.5", "2378.81", "9999.994", "9999.995", "-0.001", "1E+3", "1e-30", "1e30"])
+NUMBERS += map(
+    Decimal, ["0.5", "-2.5", "2378.81", "9999.994", "9999.995", "-0.001", "1E+3", "1e-30", "1e30"]
+)
 NUMBERS += ["12", " 12 ", "-3", "12.5", "1e2", "", "abc", "1,000.50", "12abc", [1], {"a": 1}, None]
-TEXTS = ["", "abcd", "abcde", "äöüß", "äöüßé", "ab     ", "abcd x", "it's", 12, 12345, 1.5, 3.0, Decimal("1.50"), True, None]
-TIMES = [date(2026, 2, 28), datetime(2026, 2, 28, 23, 59, 59, 5), "2026-02-28", "2026-02-28 10:00:00", "2026-02-30", "", 5, None]  # noqa: DTZ001 (The columns have no zone.)
+TEXTS = [
+    "",
+    "abcd",
+    "abcde",
+    "äöüß",
+    "äöüßé",
+    "ab     ",
+    "abcd x",
+    "it's",
+    12,
+    12345,
+    1.5,
+    3.0,
+    Decimal("1.50"),
+    True,
+    None,
+]
+TIMES = [
+    date(2026, 2, 28),
+    datetime(2026, 2, 28, 23, 59, 59, 5),
+    "2026-02-28",
+    "2026-02-28 10:00:00",
+    "2026-02-30",
+    "",
+    5,
+    None,
+]
 KEY = uuid.UUID("0a1b2c3d-0000-4000-8000-0000000001e5")
 VALUES: dict[str, list[Any]] = {
     **dict.fromkeys(["small", "count", "cents", "price", "whole", "exact", "rate"], NUMBERS),
@@ -89,9 +124,22 @@ VALUES: dict[str, list[Any]] = {
     "is_due": [True, False, 0, 1, 2, "true", "", None],
     "key": [KEY, str(KEY), KEY.hex, str(KEY).upper(), "0a1b", "", None],
 }
-FIRST_ROW = {"id": 1, "small": 3, "count": 2**31 - 2, "cents": 2**62, "price": Decimal("19.99"), "exact": Decimal("2.5")}
-FIRST_ROW |= {"rate": 2.5, "code": "Paid", "note": "12.5", "state": State.open, "day": date(2026, 5, 17)}
-FIRST_ROW |= {"at": datetime(2026, 5, 17, 8, 30, 15, 250000), "is_due": True}  # noqa: DTZ001 (The column has no zone.)
+FIRST_ROW = {
+    "id": 1,
+    "small": 3,
+    "count": 2**31 - 2,
+    "cents": 2**62,
+    "price": Decimal("19.99"),
+    "exact": Decimal("2.5"),
+}
+FIRST_ROW |= {
+    "rate": 2.5,
+    "code": "Paid",
+    "note": "12.5",
+    "state": State.open,
+    "day": date(2026, 5, 17),
+}
+FIRST_ROW |= {"at": datetime(2026, 5, 17, 8, 30, 15, 250000), "is_due": True}
 
 Write = Callable[[orm.Session, Any], Any]  # It gets the module of the dialect.
 
@@ -108,7 +156,11 @@ def assigned(db: orm.Session, values: dict[str, Any]) -> None:
 
 def upserted(db: orm.Session, dialect: Any, values: dict[str, Any]) -> None:
     insert = dialect.insert(ROWS).values(id=1, **values)
-    db.execute(insert.on_conflict_do_update(index_elements=["id"], set_={name: insert.excluded[name] for name in values}))
+    db.execute(
+        insert.on_conflict_do_update(
+            index_elements=["id"], set_={name: insert.excluded[name] for name in values}
+        )
+    )
 
 
 def bound(db: orm.Session, values: dict[str, Any]) -> None:
@@ -120,25 +172,54 @@ WAYS: dict[str, Callable[[orm.Session, Any, dict[str, Any]], Any]] = {
     "add": lambda db, _, values: added(db, values),
     "assign": lambda db, _, values: assigned(db, values),
     "insert": lambda db, _, values: db.execute(sa.insert(ROWS).values(id=2, **values)),
-    "many": lambda db, _, values: db.execute(sa.insert(Row), [{"id": id, **values} for id in (2, 3)]),
-    "rows": lambda db, _, values: db.execute(sa.insert(ROWS).values([{"id": id, **values} for id in (2, 3)])),
+    "many": lambda db, _, values: db.execute(
+        sa.insert(Row), [{"id": id, **values} for id in (2, 3)]
+    ),
+    "rows": lambda db, _, values: db.execute(
+        sa.insert(ROWS).values([{"id": id, **values} for id in (2, 3)])
+    ),
     "update": lambda db, _, values: db.execute(sa.update(Row).values(**values)),
     "bindparam": lambda db, _, values: bound(db, values),
     "upsert": upserted,
 }
 C = ROWS.c
 STORED_EXPRESSIONS = [
-    *({"small": value} for value in (C.small * 1.5, C.small * 20000, C.price, C.exact, C.rate, C.small / 2, C.count)),
+    *(
+        {"small": value}
+        for value in (
+            C.small * 1.5,
+            C.small * 20000,
+            C.price,
+            C.exact,
+            C.rate,
+            C.small / 2,
+            C.count,
+        )
+    ),
     *({"count": C.count + step} for step in (1, 2)),
-    *({"cents": value} for value in (C.cents * 2, C.cents * 4 - C.cents, C.cents - 1, sa.literal(Decimal("2.5")))),
+    *(
+        {"cents": value}
+        for value in (C.cents * 2, C.cents * 4 - C.cents, C.cents - 1, sa.literal(Decimal("2.5")))
+    ),
     *({"price": value} for value in (C.price * 500, C.price * 501, C.price / 3, C.rate, C.small)),
-    *({"code": value} for value in (C.code + "!", func.lower(C.code), C.note, sa.cast(C.code + "!", sa.String(4)))),
+    *(
+        {"code": value}
+        for value in (C.code + "!", func.lower(C.code), C.note, sa.cast(C.code + "!", sa.String(4)))
+    ),
     *({"state": sa.cast(value, sa.Enum(State))} for value in (C.code, func.lower(C.code))),
 ]
 OTHER = ROWS.alias()
 EXPRESSIONS = [
-    *(sa.cast(text, type_) for text in (C.note, C.code, sa.literal(" 12 "), sa.literal("")) for type_ in (sa.Integer, sa.Double, sa.Numeric)),
-    *(sa.cast(C.rate * factor, type_) for factor in (0.1 + 0.2, 1e30) for type_ in (sa.BigInteger, sa.Numeric)),
+    *(
+        sa.cast(text, type_)
+        for text in (C.note, C.code, sa.literal(" 12 "), sa.literal(""))
+        for type_ in (sa.Integer, sa.Double, sa.Numeric)
+    ),
+    *(
+        sa.cast(C.rate * factor, type_)
+        for factor in (0.1 + 0.2, 1e30)
+        for type_ in (sa.BigInteger, sa.Numeric)
+    ),
     sa.cast(C.code, sa.String(2)),
     sa.cast(C.count, sa.String(3)),
     sa.cast(sa.cast(C.rate, sa.Numeric(9, 2)), sa.String),
@@ -147,14 +228,25 @@ EXPRESSIONS = [
     *(C.small // right for right in (0, 2, -2, C.small - 3)),
     *(C.small % right for right in (0, -2, C.small - 3)),
     *(C.cents * factor for factor in (1, 2)),
-    *(func.substr(C.code, start, length) for start in (0, 2, C.small, 9) for length in (2, -1, C.small - 4)),
-    *(function(C.code) for function in (func.length, func.char_length, func.octet_length, func.trim, func.upper)),
+    *(
+        func.substr(C.code, start, length)
+        for start in (0, 2, C.small, 9)
+        for length in (2, -1, C.small - 4)
+    ),
+    *(
+        function(C.code)
+        for function in (func.length, func.char_length, func.octet_length, func.trim, func.upper)
+    ),
     func.replace(C.code, "", "x"),
     func.ltrim(C.code, "aP"),
     func.concat(C.code, None, C.small, C.price),
     func.concat_ws("-", C.code, "", None, C.small),
     *(function(C.is_due) for function in (func.bool_or, func.bool_and, func.every)),
-    *(func.date_part(field, time) for field in ("year", "week", "dow", "second", "epoch") for time in (C.at, C.day)),
+    *(
+        func.date_part(field, time)
+        for field in ("year", "week", "dow", "second", "epoch")
+        for time in (C.at, C.day)
+    ),
     sa.select(OTHER.c.small).where(OTHER.c.id == C.id).scalar_subquery(),
     sa.select(OTHER.c.small).where(OTHER.c.id > C.id).scalar_subquery(),
     sa.union_all(sa.select(OTHER.c.small), sa.select(OTHER.c.id)).scalar_subquery(),
@@ -162,14 +254,26 @@ EXPRESSIONS = [
 ]
 QUERIES = [
     *(sa.select(expression).select_from(ROWS) for expression in EXPRESSIONS),
-    sa.union_all(sa.select(sa.literal(0).label("x")), sa.select(C.price), sa.select(C.small)).order_by("x"),
+    sa.union_all(
+        sa.select(sa.literal(0).label("x")), sa.select(C.price), sa.select(C.small)
+    ).order_by("x"),
     sa.union_all(sa.select(Row.small), sa.select(Row.price)).order_by("small"),
-    sa.select(func.max(sa.union_all(sa.select(C.price), sa.select(sa.literal(100))).subquery().c.price)),
+    sa.select(
+        func.max(sa.union_all(sa.select(C.price), sa.select(sa.literal(100))).subquery().c.price)
+    ),
 ]
 # PostgreSQL has an answer, and we say what to write instead.
-REFUSED = [func.substr(C.code, -2), func.substring(C.code, "a."), func.format("%s", C.code), sa.cast(C.rate, sa.String), func.concat(C.rate)]
+REFUSED = [
+    func.substr(C.code, -2),
+    func.substring(C.code, "a."),
+    func.format("%s", C.code),
+    sa.cast(C.rate, sa.String),
+    func.concat(C.rate),
+]
 
-app = App("judged", {"1": next_migration(App("judged", {}, edition=2027), Base.metadata)}, edition=2027)
+app = App(
+    "judged", {"1": next_migration(App("judged", {}, edition=2027), Base.metadata)}, edition=2027
+)
 works: list[Callable[[Transaction], None]] = []
 
 
@@ -216,11 +320,16 @@ class Databases(NamedTuple):
             self.box.call(work)
 
         if isinstance(came[0], Exception):
-            return "both refuse" if isinstance(right, Exception) else "refused", f"{name}: {came[0]}"
+            return "both refuse" if isinstance(
+                right, Exception
+            ) else "refused", f"{name}: {came[0]}"
         if came[0] == right:
             return "equal", name
         pairs = () if isinstance(right, Exception) else zip(sum(came[0], []), sum(right, []))  # noqa: RUF017 (There are three rows.)
-        return "different", f"{name}: {[pair for pair in pairs if pair[0] != pair[1]] or str(right)[:200]}"
+        return (
+            "different",
+            f"{name}: {[pair for pair in pairs if pair[0] != pair[1]] or str(right)[:200]}",
+        )
 
     def judge_values(self, way: str, values: dict[str, Any]) -> tuple[str, str]:
         return self.judge(f"{way} {values}", lambda db, dialect: WAYS[way](db, dialect, values))
@@ -236,7 +345,9 @@ def databases(postgres: Postgres) -> Iterator[Databases]:
 
 def drawn_value(chance: random.Random, name: str) -> Any:
     if VALUES[name] is NUMBERS and chance.random() < 0.7:
-        number = Decimal(chance.randint(-(10 ** chance.randint(1, 12)), 10**6)).scaleb(-chance.randint(0, 4))
+        number = Decimal(chance.randint(-(10 ** chance.randint(1, 12)), 10**6)).scaleb(
+            -chance.randint(0, 4)
+        )
         return chance.choice([number, float(number), int(number), str(number)])
     if VALUES[name] is TEXTS and chance.random() < 0.7:
         return "".join(chance.choices("a é'😀", k=chance.randint(0, 6)))
@@ -244,22 +355,38 @@ def drawn_value(chance: random.Random, name: str) -> Any:
 
 
 def wrong_among(verdicts: list[tuple[str, str]]) -> list[str]:
-    wrong = [f"{name}: {detail[:300]}" for name, detail in verdicts if name in ("different", "refused")]
+    wrong = [
+        f"{name}: {detail[:300]}" for name, detail in verdicts if name in ("different", "refused")
+    ]
     print(*sorted(wrong, key=len)[:MOST_SHOWN], sep="\n")
     return wrong
 
 
 @naming_the_seed()
 def test_column_stores_what_postgresql_stores(databases: Databases) -> None:
-    verdicts = [databases.judge_values("add", {name: value}) for name, values in VALUES.items() for value in values]
-    tricky = [{"cents": 19.99 * 100}, {"cents": "abc"}, {"price": Decimal("-0.001")}, {"state": "Paid"}, {"code": "abcde"}]
+    verdicts = [
+        databases.judge_values("add", {name: value})
+        for name, values in VALUES.items()
+        for value in values
+    ]
+    tricky = [
+        {"cents": 19.99 * 100},
+        {"cents": "abc"},
+        {"price": Decimal("-0.001")},
+        {"state": "Paid"},
+        {"code": "abcde"},
+    ]
     verdicts += [databases.judge_values(way, values) for way in WAYS for values in tricky]
     verdicts += [databases.judge_values("update", values) for values in STORED_EXPRESSIONS]
 
     chance = random.Random(SEED)
     for _ in range(DRAWN_INPUTS // 4):
         names = chance.sample([*VALUES], chance.randint(1, 2))
-        verdicts.append(databases.judge_values(chance.choice([*WAYS]), {name: drawn_value(chance, name) for name in names}))
+        verdicts.append(
+            databases.judge_values(
+                chance.choice([*WAYS]), {name: drawn_value(chance, name) for name in names}
+            )
+        )
 
     counts = Counter(name for name, _ in verdicts)
     wrong = wrong_among(verdicts)
@@ -277,14 +404,18 @@ def test_key_counts_as_its_sequence_or_identity(databases: Databases, table: sa.
         return [*db.execute(sa.select(table).order_by(table.c.id))]
 
     assert databases.judge("counted", count)[0] == "equal"
-    given = databases.judge("given", lambda db, _: [*db.execute(sa.insert(table).values(id=7).returning(table.c.id))])
+    given = databases.judge(
+        "given", lambda db, _: [*db.execute(sa.insert(table).values(id=7).returning(table.c.id))]
+    )
     assert given[0] == ("both refuse" if table.name == "always" else "equal")
 
 
 def test_expression_gives_what_postgresql_gives_or_fails_as_there(databases: Databases) -> None:
     def judge(query: Any) -> tuple[str, str]:
         shown = query.compile(databases.theirs)
-        return databases.judge(" ".join(f"{shown} {shown.params}".split()), lambda db, _: [*db.execute(query)])
+        return databases.judge(
+            " ".join(f"{shown} {shown.params}".split()), lambda db, _: [*db.execute(query)]
+        )
 
     verdicts = [*map(judge, QUERIES)]
     assert wrong_among(verdicts) == []

@@ -12,7 +12,6 @@ from collections.abc import Callable, Mapping
 from .conversions import kind_of, members
 from .declared import Declared, is_same_type, with_stored_default
 from .definitions import Clause, Column, Index, Table
-from .limits import is_limit
 
 # The node warns of these types, so a rebuilt table gets those of its model.
 _FOREIGN_TYPES = ("NUMERIC", "DECIMAL", "MONEY", "UUID", "JSONB")
@@ -60,8 +59,10 @@ def change_of(
     _merge_columns(change, model.table, has_other_type)
 
     # A column that has lived without the limit of its type gets it only with a new type, or if the author asks.
-    limited = {*change.added, *change.retyped, *(it.owner for it in old.clauses if is_limit(it))}
-    wanted = [it for it in model.table.clauses if adds_limits or not is_limit(it) or it.owner in limited]
+    limited = {*change.added, *change.retyped, *(it.owner for it in old.clauses if it.is_limit)}
+    wanted = [
+        it for it in model.table.clauses if adds_limits or not it.is_limit or it.owner in limited
+    ]
     _merge_clauses(change, dataclasses.replace(model.table, clauses=wanted), keys)
 
     for key in change.added:
@@ -129,7 +130,7 @@ def _merge_clauses(change: Change, model: Table, keys: Mapping[str, tuple[str, .
 
 def _says(it: Clause, wanted: Clause, change: Change, keys: Mapping[str, tuple[str, ...]]) -> bool:
     """Whether a clause of the table has all that this clause of the model has."""
-    if it.kind != wanted.kind or is_limit(it) != is_limit(wanted) or _is_outdated(it, change):
+    if it.kind != wanted.kind or it.is_limit != wanted.is_limit or _is_outdated(it, change):
         return False
     if it.kind == "REFERENCES":
         parent = it.parent if it.parent[1:] else it.parent + keys.get(it.parent[0], ())
@@ -174,7 +175,7 @@ def _follows_model(it: Clause, model: Table) -> bool:
 
 
 def _replaces(new: Clause, it: Clause, table: Table) -> bool:
-    if new.kind != it.kind or is_limit(new):
+    if new.kind != it.kind or new.is_limit:
         return False
     if it.kind == "CHECK":
         columns = [{*table.columns} & clause.mentions for clause in (new, it)]

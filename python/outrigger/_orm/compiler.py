@@ -115,8 +115,12 @@ class Compiler(SQLiteCompiler):
         self._is_for_schema = statement is None
         # A check or an index keeps the text that it has in existing tables.
         self._has_guards = self.kinds.has_edition and not self._is_for_schema
-        self._stored_parameters: dict[str, Any] = {}  # The type of the column, by the key of the parameter.
-        self._unions: list[tuple[int, list[int]]] = []  # The depth of each, and its columns that mix amounts with integers.
+        self._stored_parameters: dict[
+            str, Any
+        ] = {}  # The type of the column, by the key of the parameter.
+        self._unions: list[
+            tuple[int, list[int]]
+        ] = []  # The depth of each, and its columns that mix amounts with integers.
         super().__init__(dialect, statement, *more, **kw)
 
     def visit_outrigger_sql(self, it: Sql, **kw: Any) -> str:
@@ -353,7 +357,12 @@ class Compiler(SQLiteCompiler):
             kinds = {self.kinds.of(it) for it in column if not is_null(it)}
             is_decimal = self.kinds.of(column[0]) is Kind.DECIMAL and len(kinds) == 1
             is_mixed = Kind.DECIMAL in kinds and not is_decimal
-            if is_mixed and kinds <= {Kind.DECIMAL, Kind.INTEGER} and is_flat and self.kinds.has_edition:
+            if (
+                is_mixed
+                and kinds <= {Kind.DECIMAL, Kind.INTEGER}
+                and is_flat
+                and self.kinds.has_edition
+            ):
                 mixed.append(at)
             elif is_mixed or Kind.DATE in kinds and kinds & TIMES:
                 name = name_of(max(kinds))
@@ -371,7 +380,9 @@ class Compiler(SQLiteCompiler):
                 self._result_columns[at] = column._replace(type=types.Numeric())
         return sql
 
-    def _compose_select_body(self, text: str, select: Any, state: Any, columns: list[str], *more: Any) -> str:
+    def _compose_select_body(
+        self, text: str, select: Any, state: Any, columns: list[str], *more: Any
+    ) -> str:
         """Makes amounts of the integers that a union mixes with amounts."""
         depth, mixed = self._unions[-1] if self._unions else (0, [])
         for at in mixed if len(self.stack) == depth + 2 else ():
@@ -392,7 +403,11 @@ class Compiler(SQLiteCompiler):
             if is_float and self.kinds.has_edition:
                 right = types.Numeric(asdecimal=False)
             type_ = type_ if right is None else _in_place_of(type_, right)
-        elif type(type_) in _INTEGERS and self._has_guards and any(guards.can_overflow(self.kinds, it) for it in expressions):
+        elif (
+            type(type_) in _INTEGERS
+            and self._has_guards
+            and any(guards.can_overflow(self.kinds, it) for it in expressions)
+        ):
             type_ = guards.ComputedInteger()
         super()._add_to_result_map(keyname, name, objects, type_)
 
@@ -420,7 +435,9 @@ class Compiler(SQLiteCompiler):
         if target in (Kind.INTEGER, Kind.FLOAT) and source is Kind.TEXT and self._has_guards:
             return guards.number_of_text(it, target)
         if target is Kind.DECIMAL and source is Kind.FLOAT and self._has_guards:
-            it = Sql("iif(({0}) IS NULL, NULL, printf('%.15g', {0}))", it)  # The digits that are certain.
+            it = Sql(
+                "iif(({0}) IS NULL, NULL, printf('%.15g', {0}))", it
+            )  # The digits that are certain.
         if target is Kind.DECIMAL:
             return self._decimals.converted(it, type_)
         if target is Kind.UUID and source is not Kind.UUID:
@@ -443,7 +460,11 @@ class Compiler(SQLiteCompiler):
 
     def _as_text(self, it: Any, kind: Kind) -> Any:
         has_scale = is_stored(it) or is_bind(it) or Call(bare(it)).name == "round"
-        has_scale |= isinstance(bare(it), elements.Cast) and self.kinds.has_edition and getattr(it.type, "scale", None) is not None
+        has_scale |= (
+            isinstance(bare(it), elements.Cast)
+            and self.kinds.has_edition
+            and getattr(it.type, "scale", None) is not None
+        )
         if kind is Kind.INTERVAL or kind is Kind.DECIMAL and not has_scale:
             advice = "Write func.round(…, SCALE) first" if kind is Kind.DECIMAL else "Use Python"
             self.kinds.refuse(f"this {name_of(kind)} has another text than in PostgreSQL. {advice}")
@@ -484,7 +505,11 @@ class Compiler(SQLiteCompiler):
         kinds = {self.kinds.of(value), target}
         if isinstance(value, elements.BindParameter) and len(kinds) == 1:
             self._stored_parameters[value.key] = type_
-        elif may_check and not self._is_for_schema and (checked := self._checked(value, type_)) is not None:
+        elif (
+            may_check
+            and not self._is_for_schema
+            and (checked := self._checked(value, type_)) is not None
+        ):
             return checked
         if target is Kind.DECIMAL and self.kinds.has_edition:
             scale = self._decimals.scale(type_)
@@ -499,7 +524,11 @@ class Compiler(SQLiteCompiler):
         source, stored = self.kinds.of(it), self.kinds.stored_type(type_)
         if isinstance(stored, types.Enum):
             is_copy = is_stored(it) and getattr(it.type, "enums", None) == stored.enums
-            return None if is_copy or isinstance(it, elements.Cast) and self._has_guards else guards.member(it, stored)
+            return (
+                None
+                if is_copy or isinstance(it, elements.Cast) and self._has_guards
+                else guards.member(it, stored)
+            )
         if self.kinds.of_type(type_) is not Kind.INTEGER:
             return None
         if guards.can_overflow(self.kinds, it):
@@ -540,7 +569,9 @@ class Compiler(SQLiteCompiler):
         return super().visit_update(self._with_stored(update_stmt), *more, **kw)
 
     def visit_insert(self, insert_stmt: Any, *more: Any, **kw: Any) -> str:
-        limits.check_insert(self.kinds, insert_stmt.table, _given_keys(insert_stmt) | {*(self.column_keys or ())})
+        limits.check_insert(
+            self.kinds, insert_stmt.table, _given_keys(insert_stmt) | {*(self.column_keys or ())}
+        )
         copy = self._with_stored(insert_stmt)
         copy._multi_values = tuple(
             [self._stored_row(copy, row) for row in rows] for rows in copy._multi_values

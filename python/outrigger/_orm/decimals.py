@@ -56,7 +56,9 @@ class Numeric(types.Numeric[Any]):
             try:
                 number = Decimal(repr(value) if isinstance(value, float) else value)
             except InvalidOperation:
-                raise dbapi.DataError(f"an amount has to be a number such as 12.50, and not {value[:40]!r}") from None
+                raise dbapi.DataError(
+                    f"an amount has to be a number such as 12.50, and not {value[:40]!r}"
+                ) from None
             if not number.is_finite() or abs(number.adjusted()) > 10_000:
                 raise dbapi.DataError(f"{number} is no finite number, or has too many digits")
             return f"{_without_minus_zero(number):f}"
@@ -91,7 +93,11 @@ def rounding(write: Any, scale: int) -> Callable[[Any], str | None]:
 
     def write_rounded(value: Any) -> str | None:
         text = write(value)
-        return None if text is None else f"{_without_minus_zero(context.quantize(Decimal(text), step)):f}"
+        return (
+            None
+            if text is None
+            else f"{_without_minus_zero(context.quantize(Decimal(text), step)):f}"
+        )
 
     return write_rounded
 

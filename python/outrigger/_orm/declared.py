@@ -65,11 +65,17 @@ class Declared:
     def creation(self) -> list[str]:
         """Returns the statements that create the table, and let its key count from the start of its sequence."""
         key = self.table.rowid_column
-        if key is None or counter_of(self.columns[key]) is None or problem_of_counter(self.columns[key]):
+        if (
+            key is None
+            or counter_of(self.columns[key]) is None
+            or problem_of_counter(self.columns[key])
+        ):
             return [self.table.sql(self.table.spelling)]
 
         others = [it for it in self.table.clauses if it.kind != "PRIMARY"]
-        table = dataclasses.replace(self.table, clauses=[clause("PRIMARY KEY AUTOINCREMENT", key), *others])
+        table = dataclasses.replace(
+            self.table, clauses=[clause("PRIMARY KEY AUTOINCREMENT", key), *others]
+        )
         last = first_number(self.columns[key]) - 1
         start = f"INSERT INTO sqlite_sequence VALUES ({literal(table.name)}, {last})"
         return [table.sql(table.spelling), *([start] if last else [])]

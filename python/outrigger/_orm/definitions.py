@@ -14,6 +14,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 MODEL_COMMENT = "/* model */"
+LIMIT_COMMENT = "/* model: limit */"  # Before the check that stands for the limit of a type.
 _TOKEN = re.compile(
     r"""(?:'[^']*')+|(?:"[^"]*")+|`[^`]*`|\[[^]]*]|--.*|/\*(?s:.*?)\*/|\d+\.\d*|[\w$]+|[!=<>]=|<>|\S"""
 )
@@ -166,8 +167,11 @@ class Clause:
     parent: tuple[str, ...]  # Of a foreign key: the table, and its columns if they are named.
     details: frozenset[str]
     has_comment: bool
+    is_limit: bool
 
     def __str__(self) -> str:
+        if self.is_limit:
+            return f"{LIMIT_COMMENT} {self.text}"
         return f"{MODEL_COMMENT} {self.text}" if self.has_comment else self.text
 
 
@@ -198,6 +202,7 @@ def _clause(items: list[_Item], owner: str | None) -> Clause:
         parent=parent,
         details=frozenset(_DETAILS.findall(" ".join(words)) if kind != "DEFAULT" else ()),
         has_comment=items[0].comment is not None,
+        is_limit=items[0].comment == "limit",
     )
 
 
@@ -287,7 +292,10 @@ class Table:
         return any("AUTOINCREMENT" in it.details for it in self.clauses)
 
     def column_sql(self, key: str) -> str:
-        column, clauses = self.columns[key], [str(it) for it in self.clauses if it.owner == key]
+        column = self.columns[key]
+        # After a constraint with a name, SQLite would report a limit under that name.
+        own = sorted((it for it in self.clauses if it.owner == key), key=lambda it: not it.is_limit)
+        clauses = map(str, own)
         comment = f"/* model: {column.comment} */" if column.comment else ""
         return " ".join(filter(None, [column.spelling, comment, column.type, *clauses]))
 

@@ -17,7 +17,9 @@ from .kinds import Call, Kind, Kinds, Sql, bare, operands, selects
 from .stored import INTEGER, NUMBER
 
 _AGGREGATES = {"count", "sum", "avg", "min", "max", "bool_or", "bool_and", "every", "string_agg"}
-_SEVERAL_ROWS = "a subquery that stands for one value has several rows. Add limit(1), or a condition"
+_SEVERAL_ROWS = (
+    "a subquery that stands for one value has several rows. Add limit(1), or a condition"
+)
 _BEFORE_START = "substr takes no negative start or length, which PostgreSQL reads otherwise. Count from length(…)"
 _OVERFLOW = "an integer must fit into 64 bits"
 
@@ -37,7 +39,9 @@ def _unless(condition: str, problem: str, it: Any, shows_value: bool = False) ->
     return Sql(f"CASE WHEN {condition} THEN {failure(problem, shown)} ELSE {{0}} END", it)
 
 
-def _checked(kinds: Kinds, it: Any, is_wrong: Callable[[Any], bool], condition: str, problem: str) -> Any:
+def _checked(
+    kinds: Kinds, it: Any, is_wrong: Callable[[Any], bool], condition: str, problem: str
+) -> Any:
     def check(value: Any) -> None:
         if isinstance(value, (int, float)) and is_wrong(value):
             raise dbapi.DataError(problem)
@@ -55,14 +59,18 @@ def divisor(kinds: Kinds, it: Any) -> Any:
 def text_function(kinds: Kinds, call: Call) -> Any:
     """Returns what to compile in place of a call."""
     if call.name == "format":
-        kinds.refuse("format() of SQLite has other rules than that of PostgreSQL. Write concat(), or use Python")
+        kinds.refuse(
+            "format() of SQLite has other rules than that of PostgreSQL. Write concat(), or use Python"
+        )
     if call.name not in ("substr", "substring"):
         return call.whole
 
     text, *numbers = call.arguments
     if Kind.TEXT in map(kinds.of, numbers):
         kinds.refuse("SQLite has no substring() with a pattern. Use Python")
-    guarded = [_checked(kinds, it, lambda value: value < 0, "({0}) < 0", _BEFORE_START) for it in numbers]
+    guarded = [
+        _checked(kinds, it, lambda value: value < 0, "({0}) < 0", _BEFORE_START) for it in numbers
+    ]
     is_same = all(new is old for new, old in zip(guarded, numbers))
     return call.whole if is_same else call.of(call.name, text, *guarded)
 
@@ -72,12 +80,20 @@ def number_of_text(it: Any, target: Kind) -> Sql:
     is_integer = target is Kind.INTEGER
     pattern, name = (INTEGER, "INTEGER") if is_integer else (NUMBER, "REAL")
     problem = f"this text is no {'integer' if is_integer else 'number'}"
-    return Sql(f"CAST({{}} AS {name})", _unless(f"({{0}}) NOT REGEXP '{pattern}'", problem, it, shows_value=True))
+    return Sql(
+        f"CAST({{}} AS {name})",
+        _unless(f"({{0}}) NOT REGEXP '{pattern}'", problem, it, shows_value=True),
+    )
 
 
 def member(it: Any, type_: types.Enum) -> Sql:
     names = ", ".join(map(literal, type_.enums)).replace("{", "{{").replace("}", "}}")
-    return _unless(f"({{0}}) NOT IN ({names})", f"the Enum {type_.name or ''} has no such member", it, shows_value=True)
+    return _unless(
+        f"({{0}}) NOT IN ({names})",
+        f"the Enum {type_.name or ''} has no such member",
+        it,
+        shows_value=True,
+    )
 
 
 def within_integers(it: Any) -> Sql:
@@ -101,7 +117,9 @@ class ComputedInteger(types.Integer):
     def result_processor(self, dialect: Any, coltype: object) -> Callable[[Any], Any]:
         def read(value: Any) -> Any:
             if isinstance(value, float):
-                raise dbapi.DataError(f"arithmetic of integers has given {value!r}, but {_OVERFLOW}")
+                raise dbapi.DataError(
+                    f"arithmetic of integers has given {value!r}, but {_OVERFLOW}"
+                )
             return value
 
         return read

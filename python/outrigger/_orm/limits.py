@@ -6,10 +6,9 @@ from typing import Any
 
 import sqlalchemy as sa
 
-from .definitions import Clause, Column, clause
+from .definitions import LIMIT_COMMENT, Clause, Column, clause
 from .kinds import Kind, Kinds
 
-_NAME = "limit of "
 _BITS = [(sa.SmallInteger, 16), (sa.BigInteger, 64), (sa.Integer, 32)]
 _COUNTING = (
     "SQLite counts only an integer that is the primary key, and only by 1. Keep the last number in a "
@@ -17,12 +16,8 @@ _COUNTING = (
 )
 
 
-def is_limit(it: Clause) -> bool:
-    return it.kind == "CHECK" and (it.name or "").startswith(_NAME)
-
-
 def limit_of(kinds: Kinds, model: sa.Column[Any], column: Column) -> Clause | None:
-    """Returns the check that refuses what PostgreSQL's type refuses. Its name is the text of its error."""
+    """Returns the check that refuses what PostgreSQL's type refuses."""
     type_, kind, it = kinds.stored_type(model.type), kinds.of(model), column.spelling
     if model.computed is not None or isinstance(type_, sa.Enum):
         return None
@@ -31,18 +26,19 @@ def limit_of(kinds: Kinds, model: sa.Column[Any], column: Column) -> Clause | No
         # `with_variant(Integer, "sqlite")` is the usual way to a large key that SQLite counts.
         widest = model.type if isinstance(model.type, sa.BigInteger) else type_
         bits = next(bits for base, bits in _BITS if isinstance(widest, base))
-        size = f" AND {it} BETWEEN {-(2 ** (bits - 1))} AND {2 ** (bits - 1) - 1}" if bits < 64 else ""
-        rule, check = f"an integer of {bits} bits", f"{it} = CAST({it} AS INTEGER){size}"
+        size = (
+            f" AND {it} BETWEEN {-(2 ** (bits - 1))} AND {2 ** (bits - 1) - 1}" if bits < 64 else ""
+        )
+        check = f"{it} = CAST({it} AS INTEGER){size}"
     elif kind is Kind.TEXT and type_.length is not None:
-        rule, check = f"at most {type_.length} characters", f"length({it}) <= {type_.length}"
+        check = f"length({it}) <= {type_.length}"
     elif kind is Kind.DECIMAL and type_.precision is not None:
         digits = type_.precision - (type_.scale or 0)
-        rule, check = f"at most {digits} digits before the point", f"{it} > '-1e{digits}' AND {it} < '1e{digits}'"
+        check = f"{it} > '-1e{digits}' AND {it} < '1e{digits}'"
     else:
         return None
 
-    name = f"{_NAME}{model.table.name}.{column.name}: {rule}".replace('"', '""')
-    return clause(f'CONSTRAINT "{name}" CHECK ({check})', column.name.lower())
+    return clause(f"{LIMIT_COMMENT} CHECK ({check})", column.name.lower())
 
 
 def counter_of(column: sa.Column[Any]) -> Any:
@@ -57,7 +53,11 @@ def problem_of_counter(column: sa.Column[Any]) -> str | None:
         return None
 
     def has_it(other: sa.Column[Any]) -> bool:
-        return other is not column and isinstance(other.default, sa.Sequence) and other.default.name == counter.name
+        return (
+            other is not column
+            and isinstance(other.default, sa.Sequence)
+            and other.default.name == counter.name
+        )
 
     others = (other for table in column.table.metadata.tables.values() for other in table.c)
     is_shared = isinstance(counter, sa.Sequence) and any(map(has_it, others))
@@ -79,6 +79,12 @@ def check_insert(kinds: Kinds, table: Any, given: set[str]) -> None:
         if not isinstance(column, sa.Column) or (counter := counter_of(column)) is None:
             continue
         if column.key in given and getattr(counter, "always", False):
-            kinds.refuse(f"{table.name}.{column.name} has Identity(always=True), so it takes no value. Leave it out")
-        elif column.key not in given and not column.primary_key and (problem := problem_of_counter(column)):
+            kinds.refuse(
+                f"{table.name}.{column.name} has Identity(always=True), so it takes no value. Leave it out"
+            )
+        elif (
+            column.key not in given
+            and not column.primary_key
+            and (problem := problem_of_counter(column))
+        ):
             kinds.refuse(problem)

@@ -8,7 +8,6 @@ import re
 from .changes import Change
 from .conversions import convert, literal
 from .definitions import Table, names_in
-from .limits import is_limit
 
 _STOPS = """\
 CREATE TEMP TABLE _stops (reason TEXT);
@@ -133,12 +132,12 @@ def _values(migration: Migration, change: Change) -> dict[str, str]:
 
 def _stop_at_limits(migration: Migration, change: Change, values: dict[str, str]) -> None:
     """The check itself would fail, too, but would not say which rows to correct."""
-    kept = {it.value.exact for it in change.old.clauses if is_limit(it)}
-    for it in filter(is_limit, change.new.clauses):
+    kept = {it.value.exact for it in change.old.clauses if it.is_limit}
+    for it in (it for it in change.new.clauses if it.is_limit):
         column = change.new.columns[it.owner or ""]
         # A value that is converted has a stop of its own, which has to come first.
         if it.value.exact not in kept and values.get(column.spelling) == column.spelling:
-            condition = it.text.partition('" CHECK ')[2]
+            condition = it.text.removeprefix("CHECK ")
             reason = f"{change.place(it.owner or '')} has a value beyond the limit of its type"
             migration.stop(reason, "Correct the rows that this statement finds", f"{change.old.spelling} WHERE NOT {condition}")
 

@@ -238,7 +238,12 @@ class Times:
             return Sql("strftime('%Y-%m-%d %H:%M:%f000', 'now')")
         if name == "date_trunc" and len(kinds) == 2 and kinds[1] in DATED:
             return self._truncated(*call.arguments)
-        if name == "date_part" and len(kinds) == 2 and kinds[1] in TEMPORAL and self._kinds.has_edition:
+        if (
+            name == "date_part"
+            and len(kinds) == 2
+            and kinds[1] in TEMPORAL
+            and self._kinds.has_edition
+        ):
             return self._part(*call.arguments)
         if name == "sum" and kinds == [Kind.INTERVAL]:
             return _from_microseconds(call.of(name, *call.changed(self._microseconds)))
@@ -269,9 +274,13 @@ class Times:
     def _part(self, field: Any, time: Any) -> Sql:
         """Like `extract`, but it gives a float, and its field is a parameter."""
         fields = _PARTS.get(self._kinds.of(time), _PARTS[Kind.TIME])
-        cases = " ".join(f"WHEN '{name}' THEN CAST({{{at}}} AS REAL)" for at, name in enumerate(fields, 1))
+        cases = " ".join(
+            f"WHEN '{name}' THEN CAST({{{at}}} AS REAL)" for at, name in enumerate(fields, 1)
+        )
         other = _failure(f"here date_part knows {', '.join(fields)}, but not", "{0}")
-        moment = elements.Cast(time, types.DateTime()) if self._kinds.of(time) is Kind.DATE else time
+        moment = (
+            elements.Cast(time, types.DateTime()) if self._kinds.of(time) is Kind.DATE else time
+        )
         parts = (elements.Extract(name, moment) for name in fields)
         return Sql(f"CASE lower({{0}}) {cases} ELSE {other} END", field, *parts)
 

@@ -14,7 +14,9 @@ from .conversions import FALSE, TRUE
 from .kinds import SIGNS, TEMPORAL, TIMES, Kind, Kinds
 from .times import name_of
 
-FLOAT_AS_TEXT = "a float has another text than in PostgreSQL. Write cast(…, Numeric(20, SCALE)) first"
+FLOAT_AS_TEXT = (
+    "a float has another text than in PostgreSQL. Write cast(…, Numeric(20, SCALE)) first"
+)
 _DAY = r"\d{4}-\d\d-\d\d"
 _TIME = rf"{_DAY} \d\d:\d\d:\d\d(\.\d{{1,6}})?"
 _SPELLINGS = {Kind.DATE: _DAY, **dict.fromkeys([*TIMES, Kind.INTERVAL], _TIME)}

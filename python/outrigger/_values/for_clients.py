@@ -25,7 +25,9 @@ def write_for_client(error: Refused) -> dict[str, Any]:
             check_finite(value)
             values[name] = msgspec.Raw(encode(msgspec.to_builtins(value, enc_hook=_of_model)))
         except Exception as problem:
-            raise TypeError(f"{kind.__name__}.{name} is in for_clients, but cannot be sent: {problem}") from error
+            raise TypeError(
+                f"{kind.__name__}.{name} is in for_clients, but cannot be sent: {problem}"
+            ) from error
     return {"attributes": values} if names else {}
 
 
@@ -52,7 +54,9 @@ def _names(kind: type) -> tuple[str, ...]:
 def _hints(kind: Any) -> dict[str, Any]:
     hints: dict[str, Any] = {}
     for owner in kind.__init__, kind:
-        with contextlib.suppress(NameError, TypeError):  # A type may be imported only for type checkers.
+        with contextlib.suppress(
+            NameError, TypeError
+        ):  # A type may be imported only for type checkers.
             hints |= typing.get_type_hints(owner)
     return hints
 

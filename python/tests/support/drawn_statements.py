@@ -24,9 +24,35 @@ OUR_TABLES = TABLES.format(
 )
 THEIR_TABLES = TABLES.format(amount="NUMERIC", cents="NUMERIC(20, 2)", total="sum(amount)")
 
-AMOUNTS = "0 0.10 0.20 0.3 -5 9 10 9.99 100.00 -0.001 2.675 1000.5 -20.50 12345678901234567.89".split()
+AMOUNTS = [
+    "0",
+    "0.10",
+    "0.20",
+    "0.3",
+    "-5",
+    "9",
+    "10",
+    "9.99",
+    "100.00",
+    "-0.001",
+    "2.675",
+    "1000.5",
+    "-20.50",
+    "12345678901234567.89",
+]
 INTEGERS = [0, 1, 2, 3, 7, -4, 10, 100]
-FRACTIONS = ["0.1", "1.19", "2.50", "100.0", ".5", "1e2", "0.30", "10.0", "9.990", "0.123456789012345678"]
+FRACTIONS = [
+    "0.1",
+    "1.19",
+    "2.50",
+    "100.0",
+    ".5",
+    "1e2",
+    "0.30",
+    "10.0",
+    "9.990",
+    "0.123456789012345678",
+]
 SIGNS = ["=", "<>", "<", "<=", ">", ">="]
 ROWS = 6
 
@@ -156,7 +182,9 @@ class Drawing:
             cast=lambda: f"(CAST({integer()} AS NUMERIC) / 3)",
             negative=lambda: f"(- {part()})",
             mean=lambda: f"(SELECT avg(qty) FROM lines {self.name()})",
-            extreme=lambda: f"(SELECT {self.pick('min', 'max', 'sum')}(qty / 3.0) FROM lines {self.name()})",
+            extreme=lambda: (
+                f"(SELECT {self.pick('min', 'max', 'sum')}(qty / 3.0) FROM lines {self.name()})"
+            ),
         )
 
     def number(self, columns: Columns, depth: int) -> str:
@@ -168,7 +196,9 @@ class Drawing:
             fraction=lambda: self.fraction(columns, depth),
             text=lambda: self.parameter(self.pick(*AMOUNTS)),
             literal=lambda: self.pick(f"'{self.pick(*AMOUNTS)}'", self.pick(*FRACTIONS), "0"),
-            decimal_or_null=lambda: self.decimal() if self.chance.random() < 0.8 else self.parameter(None),
+            decimal_or_null=lambda: (
+                self.decimal() if self.chance.random() < 0.8 else self.parameter(None)
+            ),
         )
 
     def amount(self, columns: Columns, depth: int) -> str:
@@ -191,10 +221,14 @@ class Drawing:
             negative=lambda: f"(- {part()})",
             function=lambda: f"{self.pick('abs', 'floor', 'ceil', 'trunc', 'round')}({part()})",
             rounded=lambda: f"round({part()}, {self.pick(-1, 1, 2)})",
-            cast=lambda: f"CAST({part()} AS {self.pick('NUMERIC', 'DECIMAL(30, 2)', 'NUMERIC(30)')})",
+            cast=lambda: (
+                f"CAST({part()} AS {self.pick('NUMERIC', 'DECIMAL(30, 2)', 'NUMERIC(30)')})"
+            ),
             coalesce=lambda: f"coalesce({pair(', ')})",
             nullif=lambda: f"nullif({part()}, {self.number(columns, depth - 1)})",
-            case=lambda: f"CASE WHEN {self.condition(columns, depth - 1)} THEN {pair(' ELSE ')} END",
+            case=lambda: (
+                f"CASE WHEN {self.condition(columns, depth - 1)} THEN {pair(' ELSE ')} END"
+            ),
             subquery=lambda: self.scalar(columns, depth - 1),
         )
 
@@ -235,7 +269,9 @@ class Drawing:
 
         def guard() -> str:
             given = self.pick(self.decimal, lambda: self.parameter(self.pick(*AMOUNTS)))()
-            return f"({amount()} >= {given} AND {given} {self.pick(*SIGNS)} {self.pick('0', '9.5')})"
+            return (
+                f"({amount()} >= {given} AND {given} {self.pick(*SIGNS)} {self.pick('0', '9.5')})"
+            )
 
         def in_query(width: int) -> str:
             source, inner = self.source(0)
@@ -243,7 +279,10 @@ class Drawing:
                 self.pick(
                     (amount, lambda: self.amount(inner, 1)),
                     (amount, lambda: self.pick(self.integer, self.fraction)(inner, 1)),
-                    (lambda: self.pick(self.integer, self.fraction)(columns, 1), lambda: self.amount(inner, 1)),
+                    (
+                        lambda: self.pick(self.integer, self.fraction)(columns, 1),
+                        lambda: self.amount(inner, 1),
+                    ),
                 )
                 for _ in range(width)
             ]
@@ -266,10 +305,16 @@ class Drawing:
             comparison=compared,
             another=compared,
             guard=guard,
-            between=lambda: f"{amount()} {self.pick('BETWEEN', 'NOT BETWEEN')} {number()} AND {number()}",
-            within=lambda: f"{self.pick(self.integer, self.fraction)(columns, 1)} BETWEEN {amount()} AND {amount()}",
+            between=lambda: (
+                f"{amount()} {self.pick('BETWEEN', 'NOT BETWEEN')} {number()} AND {number()}"
+            ),
+            within=lambda: (
+                f"{self.pick(self.integer, self.fraction)(columns, 1)} BETWEEN {amount()} AND {amount()}"
+            ),
             list=lambda: f"{amount()} IN ({number()}, {number()}, {number()})",
-            member=lambda: f"{self.pick(self.integer, self.fraction)(columns, 1)} IN ({amount()}, 3)",
+            member=lambda: (
+                f"{self.pick(self.integer, self.fraction)(columns, 1)} IN ({amount()}, 3)"
+            ),
             distinct=lambda: self.pick(" IS DISTINCT FROM ", " IS NOT DISTINCT FROM ").join(pair()),
             in_query=lambda: in_query(1),
             rows_in_query=lambda: in_query(2),
@@ -277,7 +322,9 @@ class Drawing:
             row_of_query=row_of_query,
             case=lambda: f"CASE {amount()} WHEN {number()} THEN 'yes' ELSE 'no' END = 'yes'",
             words=lambda: f"CASE WHEN {compared()} THEN '007' ELSE '7' END {self.pick(*SIGNS)} '7'",
-            logic=lambda: f"({self.condition(columns, depth - 1)} {self.pick('AND', 'OR')} NOT {compared()})",
+            logic=lambda: (
+                f"({self.condition(columns, depth - 1)} {self.pick('AND', 'OR')} NOT {compared()})"
+            ),
         )
 
     # Rows
@@ -294,12 +341,20 @@ class Drawing:
 
         def select(aliases: tuple[str, ...] = names, first: Any = None) -> str:
             source, inner = self.source(depth - 1)
-            values = (first or self.amount)(inner, 1), self.integer(inner, 1), self.fraction(inner, 1)
-            listed = ", ".join(f"{value} {self.pick('AS ', '')}{alias}" for value, alias in zip(values, aliases))
+            values = (
+                (first or self.amount)(inner, 1),
+                self.integer(inner, 1),
+                self.fraction(inner, 1),
+            )
+            listed = ", ".join(
+                f"{value} {self.pick('AS ', '')}{alias}" for value, alias in zip(values, aliases)
+            )
             return f"SELECT {listed} FROM {source}"
 
         def union() -> str:
-            parts = self.chance.sample([self.amount, self.pick(self.amount, self.integer, self.fraction)], 2)
+            parts = self.chance.sample(
+                [self.amount, self.pick(self.amount, self.integer, self.fraction)], 2
+            )
             return " UNION ALL ".join(select(first=part) for part in parts)
 
         def common(body: str, listed: str = "") -> str:
@@ -308,7 +363,9 @@ class Drawing:
 
         def values() -> str:
             firsts = self.chance.sample([self.decimal(), self.decimal(), self.pick("3", "0.25")], 3)
-            rows = (f"({first}, {self.pick(*INTEGERS)}, {self.pick(*FRACTIONS)})" for first in firsts)
+            rows = (
+                f"({first}, {self.pick(*INTEGERS)}, {self.pick(*FRACTIONS)})" for first in firsts
+            )
             return f"VALUES {', '.join(rows)}"
 
         def recursive() -> str:
@@ -319,7 +376,9 @@ class Drawing:
         def join() -> tuple[str, Columns]:
             (left, own), (right, other) = self.source(depth - 1), self.source(0)
             condition = f"{self.pick(*own.amounts)} {self.pick(*SIGNS)} {self.amount(other, 1)}"
-            return f"{left} {self.pick('JOIN', 'LEFT JOIN')} {right} ON {condition}", own.beside(other)
+            return f"{left} {self.pick('JOIN', 'LEFT JOIN')} {right} ON {condition}", own.beside(
+                other
+            )
 
         listed = f"({', '.join(names)})"
         found = self.one_of(
@@ -344,7 +403,10 @@ class Drawing:
             aliases=lambda: [f"c{at}" for at in range(len(values))],
             **({"expressions": lambda: values} if may_repeat else {}),
         )
-        terms = (f"{term} {self.pick('ASC', 'DESC')} NULLS {self.pick('FIRST', 'LAST')}" for term in spelling)
+        terms = (
+            f"{term} {self.pick('ASC', 'DESC')} NULLS {self.pick('FIRST', 'LAST')}"
+            for term in spelling
+        )
         return f" ORDER BY {', '.join(terms)}" + self.pick("", " LIMIT 3")
 
     def query(self) -> tuple[str, bool]:
@@ -363,10 +425,18 @@ class Drawing:
 
         def grouped() -> tuple[str, bool]:
             words = lambda: f"CASE WHEN {columns.amounts[0]} - 1 > 0 THEN 'plus' ELSE 'minus' END"
-            key = self.pick(lambda: self.of_a_column(columns, 1), lambda: columns.integers[0], words)()
+            key = self.pick(
+                lambda: self.of_a_column(columns, 1), lambda: columns.integers[0], words
+            )()
             having = f" HAVING {self.aggregate(columns, 1)} {self.pick(*SIGNS)} {self.number(NO_COLUMNS, 0)}"
-            values = [key, f"{self.aggregate(columns, 1)} * 2", f"count(DISTINCT {self.amount(columns, 1)})"]
-            return select(values, f" GROUP BY {self.pick(key, '1', 'c0')}{having}") + self.order(values), True
+            values = [
+                key,
+                f"{self.aggregate(columns, 1)} * 2",
+                f"count(DISTINCT {self.amount(columns, 1)})",
+            ]
+            return select(values, f" GROUP BY {self.pick(key, '1', 'c0')}{having}") + self.order(
+                values
+            ), True
 
         def compound() -> tuple[str, bool]:
             other, its = self.source(0)
@@ -446,12 +516,22 @@ class Drawing:
             insert=lambda: alone(lambda: f"INSERT INTO {columns} VALUES {row(50)}, {row(51)}"),
             select=select,
             upsert=lambda: alone(upsert),
-            update=lambda: alone(lambda: f"UPDATE {table} SET {second} = {stored(own)} WHERE {self.condition(own, 1)}"),
-            row=lambda: alone(lambda: f"UPDATE {table} SET ({second}, {count}) = ({stored(own)}, {self.amount(own, 1)})"),
+            update=lambda: alone(
+                lambda: (
+                    f"UPDATE {table} SET {second} = {stored(own)} WHERE {self.condition(own, 1)}"
+                )
+            ),
+            row=lambda: alone(
+                lambda: (
+                    f"UPDATE {table} SET ({second}, {count}) = ({stored(own)}, {self.amount(own, 1)})"
+                )
+            ),
             joined=lambda: alone(joined),
             delete=lambda: f"DELETE FROM {table} WHERE {self.condition(own, 2)}",
         )
-        return f"{text} RETURNING {alone(lambda: f'{self.amount(own, 1)}, {self.condition(own, 0)}')}"
+        return (
+            f"{text} RETURNING {alone(lambda: f'{self.amount(own, 1)}, {self.condition(own, 0)}')}"
+        )
 
     def statement(self) -> Statement:
         table = self.pick(None, None, None, None, *STORED)

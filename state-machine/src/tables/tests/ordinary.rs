@@ -448,6 +448,22 @@ fn reader_cannot_write_a_table_that_is_named_like_a_part_of_a_search() {
 
 /// Found from outside: no table took a row.
 #[test]
+fn copy_repeats_exact_arithmetic_on_amounts_from_level_14_on() {
+    let table = "CREATE TABLE m (x TEXT COLLATE decimal); INSERT INTO m VALUES ('0.10'), ('0.20')";
+    let migrations = json!([{"name": "m1", "sql": table}]);
+    let tables = json!({"migrations": migrations, "commands": {"run": {}}, "edition": 2027});
+    let mut pair = Pair { leader: Node::new(), copy: copy() };
+    pair.leader.tables.serve(Arc::new(Declaration::read(None, &tables).unwrap())).unwrap();
+
+    let update =
+        "UPDATE m SET x = (SELECT avg(x) FROM m) * 2 WHERE x - 0.1 > 0 RETURNING round(x, 2)";
+    pair.leader.tables.note_level(13);
+    assert!(pair.run(&[update]).contains("needs level 14"));
+    pair.leader.tables.note_level(14);
+    assert_eq!(pair.run(&[update]), r#"[["0.30"]]"#);
+}
+
+#[test]
 fn first_id_in_quotes_is_a_number_from_level_13_on() {
     let counted = "CREATE TABLE a (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO sqlite_sequence VALUES ('a', '1000')";
     let (mut pair, other) = (Pair::at(WORKFLOWS_LEVEL, counted), "INSERT INTO t (v) VALUES (1)");

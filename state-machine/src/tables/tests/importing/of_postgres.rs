@@ -68,6 +68,30 @@ fn dump_fills_the_table_of_its_partitions_and_keeps_its_sequences() {
 }
 
 #[test]
+fn import_names_the_triggers_and_the_rules_of_sequences_that_it_leaves_behind() {
+    let pair = Pair::with(&format!("{TABLES}; {MODEL}"));
+    let notes = |content: String, flags| {
+        pair.open(&[pair.file("dump", content)], flags).unwrap().notes.join("\n")
+    };
+    let more = "CREATE SEQUENCE public.\"Ids\" AS integer START WITH 1 INCREMENT BY 10 NO MINVALUE;
+        ALTER TABLE ONLY public.spent ALTER COLUMN id SET DEFAULT nextval('public.\"Ids\"'::regclass);
+        CREATE CONSTRAINT TRIGGER balanced AFTER INSERT OR UPDATE OF id ON public.spent DEFERRABLE FOR EACH ROW EXECUTE FUNCTION public.f();\n";
+    let expected = [
+        "has numbered orders and spent",
+        "has INCREMENT BY 10",
+        "the trigger balanced of public.spent",
+    ];
+    let found = |notes: String| expected.map(|words| notes.contains(words));
+
+    assert_eq!(found(notes(dump(COPY), &[])), [false; 3]);
+    assert_eq!(found(notes(dump(&format!("{COPY}{more}")), &[])), [true; 3]);
+    assert_eq!(
+        found(notes(dump(&format!("{COPY}{more}")), &["--without", "spent"])),
+        [false, true, false]
+    );
+}
+
+#[test]
 fn bad_dump_names_its_line_and_its_cause_and_writes_nothing() {
     let mut pair = Pair::with(&format!("{TABLES}; {MODEL}"));
     let (good, audit) = (dump(COPY), "CREATE TABLE audit.orders (id integer);\n");
