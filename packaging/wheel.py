@@ -51,7 +51,7 @@ Requires-Dist: msgspec>=0.19; python_version >= "3.10"
 Provides-Extra: pydantic
 Requires-Dist: pydantic>=2.11; extra == "pydantic"
 Provides-Extra: sqlalchemy
-Requires-Dist: sqlalchemy>=2.0.30; extra == "sqlalchemy"
+Requires-Dist: sqlalchemy[asyncio]>=2.0.30; extra == "sqlalchemy"
 Requires-Dist: alembic>=1.13; extra == "sqlalchemy"
 Description-Content-Type: text/markdown
 

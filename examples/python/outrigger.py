@@ -53,6 +53,7 @@ import tempfile
 import threading
 import time
 import traceback
+import typing
 import urllib.parse
 import warnings
 from collections.abc import AsyncGenerator, Coroutine, Generator, Iterator
@@ -70,7 +71,7 @@ class Refused(Exception):
     The client of an `App` gets the class, the text, and the attributes that the class lists in `for_clients`.
     """
 
-    if not TYPE_CHECKING:  # A type checker would allow any name.
+    if not typing.TYPE_CHECKING:  # A type checker would allow any name.
         def __getattr__(self, name: str) -> object:
             if not vars(self).get("_outrigger_has_travelled") or name.startswith("_"):
                 return getattr(super(), "__getattr__", self.__getattribute__)(name)

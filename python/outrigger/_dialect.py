@@ -142,7 +142,7 @@ class _Context(SQLiteExecutionContext):
         words = {word[0].strip('"`[]').lower() for word in tokens(self.statement)}
         tables: Any = self.create_cursor().execute(_WITH_UUIDS)
         if any(name in words for (name,) in tables):
-            self.parameters = [tuple(value.hex if isinstance(value, uuid.UUID) else value for value in row) for row in rows]  # type: ignore[assignment]
+            self.parameters = [tuple(value.hex if isinstance(value, uuid.UUID) else value for value in row) for row in rows]
 
     def create_server_side_cursor(self) -> Any:
         """For `AsyncSession.stream`. The rows arrive at once all the same."""

@@ -103,6 +103,7 @@ class Sandbox(Caller):
         ```
         """
         def ask(request: dict[str, Any]) -> Any:
+            request.pop("amounts", None)  # An operator always gets them.
             return msgspec.json.decode(self._exchange(True, f"outrigger.sql {encode(request).decode()}", {}))
 
         return Reader(ask, 0, self._with_amounts(Values(self._app._times))).sql(statement, *values)

@@ -420,7 +420,8 @@ def test_sqlalchemy_reflects_a_generated_table() -> None:
     with Sandbox(app_with(first)) as box, engine(box).connect() as connection:
         found = sa.inspect(connection)
         assert [it["column_names"] for it in found.get_unique_constraints("t")] == [["mail"]]
-        assert [it["sqltext"] for it in found.get_check_constraints("t")] == ['"a ""b" <> 9']
+        checks = [it["sqltext"] for it in found.get_check_constraints("t")]
+        assert [it for it in checks if "AS INTEGER" not in it] == ['"a ""b" <> 9']
         columns = {it["name"]: (str(it["type"]), it["default"]) for it in found.get_columns("t")}
         assert columns["is_new"] == ("BOOLEAN", "1") and columns["at"][0] == "DATETIME"
 

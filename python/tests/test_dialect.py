@@ -208,7 +208,7 @@ IS_2_0 = sa.__version__.startswith("2.0.")
         (select(func.avg(DUE - DUE).is_(None)), "epoch"),
         (select(sa.extract("day", DUE - DUE)), "only epoch"),
         (select(func.count().over(order_by=TOTAL.desc(), range_=(-5, 0))), "rows="),
-        (sa.union(select(ID), select(TOTAL)), r"cast\(…, Numeric\)"),
+        (sa.union(select(sa.cast(ID, sa.Float)), select(TOTAL)), r"cast\(…, Numeric\)"),
         (select(ID).order_by(Bill.state.desc().nulls_last()), "sorts an Enum"),
         (select(Bill.state.label("it")).order_by(sa.desc("it")), "sorts an Enum"),
         (select(func.rank().over(order_by=Bill.state)), "sorts an Enum"),

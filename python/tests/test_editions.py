@@ -78,14 +78,18 @@ def test_upgrade_of_a_cluster_names_the_columns_with_old_times(tmp_path: Path) -
         assert upgrade({**first, "2": CONVERSION}).returncode == 0
 
 
-def test_float_arithmetic_is_an_error_each_time_and_only_with_the_edition() -> None:
+def test_arithmetic_on_amounts_is_exact_only_with_the_edition() -> None:
     with Sandbox(billing(times="sqlite")) as bills:
+        connection = bills.connect()
+        connection.execute("INSERT INTO bills (total) VALUES ('0.10')")
+        connection.commit()
         with pytest.warns(FloatWarning):
             bills.call(double)
+        assert bills.sql("SELECT total FROM bills") == [("0.2",)]
+
         bills.upgrade(billing(edition=2027))
-        for _ in range(2):
-            with pytest.raises(TypeError, match="decimal_mul"):
-                bills.call(double)
+        bills.call(double)
+        assert bills.sql("SELECT total, total + 0.2 FROM bills") == [("0.4", Decimal("0.6"))]
 
 
 @pytest.mark.parametrize(("edition", "later"), [(2027, ["new", "new end"]), (None, ["old", "old end"])])

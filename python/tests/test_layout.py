@@ -175,6 +175,6 @@ def test_wheel_has_every_module_and_the_tag_of_its_program(
     [installed] = importlib.metadata.distributions(path=[str(wheel)])
     project = (script.parents[1] / "pyproject.toml").read_text()
     needs = {it.split(";")[0] for it in installed.requires or ()}
-    assert needs == set(re.findall(r'"(\w+>=[\d.]+)"', project))
+    assert needs == set(re.findall(r'"([\w\[\]]+>=[\d.]+)"', project))
     [dialect] = installed.entry_points
     assert f'"{dialect.name}" = "{dialect.value}"' in project

@@ -340,4 +340,4 @@ def test_check_shows_the_warnings_of_the_migrations_and_of_the_commands(tmp_path
         app.run()""")
     (tmp_path / "commands").write_text("pay\npay")
     told = subprocess.check_output(["outrigger", "check", "--commands=commands", "--", sys.executable, "app.py"], cwd=tmp_path, text=True)
-    assert [told.count(it) for it in ("keeps numbers as floats", "decimal_sub", "CAST to a type")] == [1, 1, 1], told
+    assert [told.count(it) for it in ("keeps numbers as floats", "decimal_sub(a, b)", "CAST to a type")] == [1, 1, 1], told

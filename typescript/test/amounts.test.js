@@ -27,13 +27,16 @@ test('string beside an amount is an amount, also under a name that stands twice'
   const withdraw = `UPDATE accounts SET balance = balance - :amount
     WHERE id IN (:ids) AND :amount > 0 AND :amount <= :most AND balance >= :amount RETURNING balance`;
   const found = inCommand(t, (tx) =>
-    ['-5', '9.9', '20', '100'].map((amount) => tx.sql(withdraw, { amount, ids: [3, 4], most: '10' })),
+    ['-5', '9.9', '20', '100'].map((amount) =>
+      tx.sql(withdraw, { amount, ids: [3, 4], most: '10' }),
+    ),
   );
   assert.deepEqual(found, [[], [['90.1']], [], []]);
 });
 
 test('wrong value is refused with what to write', (t) => {
-  const subtract = (value) => () => inCommand(t, (tx) => tx.sql('SELECT balance - ? FROM accounts', value));
+  const subtract = (value) => () =>
+    inCommand(t, (tx) => tx.sql('SELECT balance - ? FROM accounts', value));
   assert.throws(subtract('1,000.50'), InvalidValue);
   assert.throws(subtract(0.1), /a string such as '12.50'/);
 });
@@ -60,7 +63,10 @@ test('refusal brings the listed attributes, and no others', (t) => {
 
   assert.throws(decline({ period: '2027-01' }), (refusal) => {
     assert.ok(refusal instanceof Declined);
-    assert.deepEqual({ ...refusal }, { name: 'Declined', status: 409, details: { period: '2027-01' } });
+    assert.deepEqual(
+      { ...refusal },
+      { name: 'Declined', status: 409, details: { period: '2027-01' } },
+    );
     return true;
   });
   assert.throws(decline(2n ** 60n), TypeError);

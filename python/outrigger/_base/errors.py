@@ -1,6 +1,6 @@
 """How a request can end without a result."""
 
-from typing import TYPE_CHECKING
+import typing
 
 
 class Refused(Exception):
@@ -12,7 +12,7 @@ class Refused(Exception):
     The client of an `App` gets the class, the text, and the attributes that the class lists in `for_clients`.
     """
 
-    if not TYPE_CHECKING:  # A type checker would allow any name.
+    if not typing.TYPE_CHECKING:  # A type checker would allow any name.
         def __getattr__(self, name: str) -> object:
             if not vars(self).get("_outrigger_has_travelled") or name.startswith("_"):
                 return getattr(super(), "__getattr__", self.__getattribute__)(name)

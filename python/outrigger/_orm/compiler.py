@@ -504,7 +504,8 @@ class Compiler(SQLiteCompiler):
         value, target = _typed(it, type_), self.kinds.of_type(type_)
         kinds = {self.kinds.of(value), target}
         if isinstance(value, elements.BindParameter) and len(kinds) == 1:
-            self._stored_parameters[value.key] = type_
+            if target is not Kind.DECIMAL:  # With the edition, SQL rounds it.
+                self._stored_parameters[value.key] = type_
         elif (
             may_check
             and not self._is_for_schema

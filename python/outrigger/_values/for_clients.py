@@ -24,7 +24,7 @@ def write_for_client(error: Refused) -> dict[str, Any]:
             value = getattr(error, name)
             check_finite(value)
             values[name] = msgspec.Raw(encode(msgspec.to_builtins(value, enc_hook=_of_model)))
-        except Exception as problem:
+        except Exception as problem:  # noqa: BLE001 (The class of an attribute can raise anything.)
             raise TypeError(
                 f"{kind.__name__}.{name} is in for_clients, but cannot be sent: {problem}"
             ) from error

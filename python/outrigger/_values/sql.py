@@ -192,8 +192,7 @@ def _reader(rules: Values, kind: Any, columns: tuple[str, ...]) -> Callable[[Any
         for at in exact:
             if type(row[at]) is float:
                 warn(f"SQLite has computed or stored {columns[at]} as a float, and it is read as a Decimal. "
-                     "Declare money TEXT COLLATE decimal. For a result without such a column, write "
-                     "decimal_add, decimal_mul or decimal_div")
+                     "Declare money TEXT COLLATE decimal, and write decimal_sum, decimal_add or decimal_mul")
         if texts:
             row = list(row)
             for at, read in texts:
