@@ -421,7 +421,7 @@ def test_sqlalchemy_reflects_a_generated_table() -> None:
         found = sa.inspect(connection)
         assert [it["column_names"] for it in found.get_unique_constraints("t")] == [["mail"]]
         checks = [it["sqltext"] for it in found.get_check_constraints("t")]
-        assert [it for it in checks if "AS INTEGER" not in it] == ['"a ""b" <> 9']
+        assert '"a ""b" <> 9' in checks and "price > '-1e7' AND price < '1e7'" in checks
         columns = {it["name"]: (str(it["type"]), it["default"]) for it in found.get_columns("t")}
         assert columns["is_new"] == ("BOOLEAN", "1") and columns["at"][0] == "DATETIME"
 
