@@ -106,7 +106,7 @@ def test_package_keeps_its_guard_until_the_node_computes_exactly(
 
 
 def test_statements_of_the_manual_run() -> None:
-    wallets, accounts, renamed, invoices = blocks("docs/write/money.md", "sql")
+    wallets, accounts, casts, renamed, invoices = blocks("docs/write/money.md", "sql")
     create, withdraw, total = accounts.splitlines()
 
     def work(tx: Transaction) -> list[Any]:
@@ -116,6 +116,7 @@ def test_statements_of_the_manual_run() -> None:
         ]
         with pytest.raises(ConstraintFailed):
             tx.sql("INSERT INTO wallets VALUES ('ann', ?)", 19.99 * 100)
+        assert tx.sql(casts, "-50.00") == [(0, "-1.50")]
         return [changes, tx.one(str, total), tx.one(str, renamed)]
 
     assert in_command(work, wallets + create + invoices) == [[0, 0, 1], "195.20", "200.20"]
@@ -153,3 +154,19 @@ def test_operator_computes_exactly(tmp_path: Path) -> None:
         assert "0.3570" in outrigger("sql", RENAMED)
         answer = client._exchange(True, f"outrigger.sql {json.dumps({'sql': RENAMED})}", {})
         assert json.loads(answer)["rows"] == [["0.3570"]]
+
+
+def test_parameter_with_a_name_is_an_amount_in_each_place() -> None:
+    select = "SELECT count(*) FROM lines WHERE amount <= :least AND :least <= :most"
+    assert in_command(lambda tx: tx.one(int, select, {"least": "9", "most": "10"})) == 2
+
+
+def test_decimal_that_is_no_number_is_refused_only_as_an_amount() -> None:
+    store = "UPDATE lines SET {} = ? WHERE account = 'a' RETURNING account"
+
+    def work(tx: Transaction) -> str:
+        with pytest.raises(InvalidValue):
+            tx.sql(store.format("amount"), Decimal("NaN"))
+        return tx.one(str, store.format("account"), Decimal("NaN"))
+
+    assert in_command(work) == "NaN"

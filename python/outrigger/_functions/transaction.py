@@ -259,8 +259,9 @@ class Reader:
     def _statement(self, statement: str, values: Any) -> dict[str, Any]:
         if not _AS_THEY_ARE.issuperset(map(type, values)):
             if not _PLAIN.issuperset(map(type, values)):
-                statement, values = by_position(statement, values)
-                if Decimal in map(type, values) and not self._values.has_exact_amounts:
+                is_exact = self._values.has_exact_amounts
+                statement, values = by_position(statement, values, keeps_identity=is_exact)
+                if any(type(value) is Decimal and not (is_exact and value.is_finite()) for value in values):
                     check_values(statement, values, self._schema)
             values = [*map(self._values.to_sql, values)]
         return self._with_values(statement, values)

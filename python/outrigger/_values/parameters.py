@@ -63,8 +63,11 @@ def _is_compound(value: object) -> bool:
     return isinstance(value, _LISTS) or is_record(value)
 
 
-def by_position(statement: str, values: Sequence[Any]) -> tuple[str, Sequence[Any]]:
-    """Returns a statement that takes one value for each parameter, and these values."""
+def by_position(statement: str, values: Sequence[Any], keeps_identity: bool = False) -> tuple[str, Sequence[Any]]:
+    """Returns a statement that takes one value for each parameter, and these values.
+
+    With `keeps_identity`, a parameter that stands twice stays one, so it is an amount in both places or in none.
+    """
     if not any(map(_is_compound, values)):
         return statement, values
     found = places(statement)
@@ -77,6 +80,7 @@ def by_position(statement: str, values: Sequence[Any]) -> tuple[str, Sequence[An
         raise TypeError(f"the statement has {len({it.number for it in found})} parameters, and has got "
                         f"{len(values)} values: pass each value by itself, and count from 1")
     pieces, flat, done = list[str](), list[Any](), 0
+    new_numbers: dict[int | str, int] = {}
     for place, value in zip(found, own):
         has_brackets, between, done = place.is_item, statement[done:place.start], place.end
         if _is_compound(value) and (has_brackets or place.before[1] == "in"):
@@ -93,8 +97,14 @@ def by_position(statement: str, values: Sequence[Any]) -> tuple[str, Sequence[An
             if (isinstance(value, _LISTS) and len(values) == 1 and not is_named
                     and not place.before[0].startswith("json")):
                 raise TypeError("pass each value by itself. For a list, write IN (?), or json(?) for JSON text")
-            placeholders, has_brackets = "?", True
-            flat.append(value)
+            has_brackets = True
+            identity = place.name if place.name is not None and is_named else place.number
+            if keeps_identity and identity in new_numbers:
+                placeholders = f"?{new_numbers[identity]}"
+            else:
+                placeholders = "?"
+                flat.append(value)
+                new_numbers[identity] = len(flat)
         pieces += [between, placeholders if has_brackets else f"({placeholders})"]
     if len(flat) > _MAX_VALUES:
         raise TypeError(f"a statement takes at most {_MAX_VALUES} values. "

@@ -67,8 +67,8 @@ class Values:
             return {"base64": base64.b64encode(value).decode()}  # pyright: ignore
         if isinstance(value, datetime):
             return self._time(value)
-        # Without the edition, a program goes on storing NaN as a text.
-        if isinstance(value, Decimal) and self.marks_decimals and (value.is_finite() or self.has_exact_amounts):
+        # NaN and infinity are no amounts. They go on as texts, which a column of amounts refuses.
+        if isinstance(value, Decimal) and self.marks_decimals and value.is_finite():
             return {"decimal": Decimal.__str__(value)}
         if hasattr(value, "get_secret_value"):
             return self.to_sql(value.get_secret_value())

@@ -10,17 +10,21 @@ use std::sync::Mutex;
 use protocol::machine::failure::one_line;
 
 use super::amounts::{Trap, traps_in};
-use super::tokens::{Kind, Token, code, statements};
+use super::tokens::{Kind, Token, code, has_word, statements};
 use crate::mutex::locked;
 
 /// Tokens that follow each other, with `|` between alternatives; and what to write.
-const FOR_ERRORS: [(&str, &str); 19] = [
+const FOR_ERRORS: [(&str, &str); 23] = [
     ("now (", "CURRENT_TIMESTAMP"),
     (
         "gen_random_uuid|uuid_generate_v4|uuid (",
         "lower(hex(randomblob(16))), or pass a UUID from the program",
     ),
-    ("date_trunc|to_char|extract|date_part|date_format (", "strftime('%Y-%m', at)"),
+    ("to_char (", "strftime('%Y-%m', at) for a time, and format a number in your program"),
+    ("ROLLUP|CUBE (", "a UNION ALL with one GROUP BY for each level"),
+    ("WITHIN GROUP", "ORDER BY with LIMIT and OFFSET, or compute it in your program"),
+    (">|<|= ALL (", "a comparison with max() or min() of the subquery"),
+    ("date_trunc|extract|date_part|date_format (", "strftime('%Y-%m', at)"),
     ("greatest|least (", "max(a, b) or min(a, b)"),
     ("array_agg|json_agg|jsonb_agg (", "json_group_array(x)"),
     ("to_tsvector|to_tsquery|plainto_tsquery (", "MATCH, on a table of FTS5"),
@@ -30,7 +34,7 @@ const FOR_ERRORS: [(&str, &str); 19] = [
         "LIKE, which ignores the case of ASCII letters. For other letters, put both sides into unicode_lower(…)",
     ),
     ("INTERVAL", "datetime(at, '+1 day')"),
-    (": :", "CAST(x AS TEXT)"),
+    (": :", "a cast such as CAST(x AS TEXT)"),
     (
         "FOR UPDATE|SHARE",
         "the statement without its lock, because commands run one after the other",
@@ -89,6 +93,11 @@ pub(crate) fn add(detail: &mut String, statement: &str) {
         detail.push_str(
             ". It has a non-breaking space, as in text from a web page. Write a plain one",
         );
+    }
+    if detail.starts_with("unknown datatype")
+        && (has_word(detail, "numeric") || has_word(detail, "decimal"))
+    {
+        detail.push_str(". For exact money, write TEXT COLLATE decimal");
     }
     let is_unknown_function =
         detail.starts_with("no such function") || detail.starts_with("unknown function");
@@ -152,7 +161,7 @@ pub(crate) fn told() -> Vec<String> {
 }
 
 pub(super) fn warn_of_statement(statement: &str) {
-    if !statement.contains("::") && !super::tokens::has_word(statement, "cast") {
+    if !statement.contains("::") && !has_word(statement, "cast") {
         return;
     }
     let all: Vec<_> = code(statement).collect();
@@ -190,7 +199,7 @@ pub(crate) fn for_migration(sql: &str) -> Vec<String> {
         );
         let is_of_rows = code(statement).take(4).any(|it| it.is(&["INSERT", "REPLACE"]));
         // The rows of a dump would take long.
-        if is_of_rows && !super::tokens::has_word(statement, "cast") {
+        if is_of_rows && !has_word(statement, "cast") {
             continue;
         }
         let all: Vec<_> = code(statement).collect();

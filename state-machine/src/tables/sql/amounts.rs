@@ -23,7 +23,7 @@ use std::sync::Arc;
 use protocol::internal::{AMOUNTS_LEVEL, EDITIONS_LEVEL};
 use sqlite3_parser::Bump;
 
-use self::catalog::{Catalog, names_decimal};
+use self::catalog::{Catalog, makes_amounts, names_decimal};
 use self::reader::Reading;
 use self::rules::{Finding, Manner, shown};
 use self::source::{Source, parse, with_stack};
@@ -187,13 +187,13 @@ impl Known {
             self.statements.clear();
             self.bytes = 0;
         }
-        if !self.catalog(sql)?.has_amounts && !has_decimal && !names_decimal(statement) {
+        if !self.catalog(sql)?.has_amounts && !has_decimal && !makes_amounts(statement) {
             return Ok(false);
         } else if let Some(known) = self.statements.get(statement) {
             return Ok(known.has_amounts || has_decimal);
         }
 
-        let has_amounts = self.catalog(sql)?.read_for(sql, statement)? || names_decimal(statement);
+        let has_amounts = self.catalog(sql)?.read_for(sql, statement)? || makes_amounts(statement);
         self.bytes += statement.len();
         self.statements.insert(
             statement.to_owned(),
@@ -259,7 +259,10 @@ impl Sql {
             traps.into_iter().map(|(Trap::Wrong(why) | Trap::Doubtful(why))| why)
         };
         let of_text: Vec<_> = reasons(traps_in(statement)).collect();
-        Ok(reasons(traps_with(statement, catalog)).filter(|why| !of_text.contains(why)).collect())
+        let mut new: Vec<_> =
+            reasons(traps_with(statement, catalog)).filter(|why| !of_text.contains(why)).collect();
+        new.dedup();
+        Ok(new)
     }
 
     /// Returns the text that has last run in place of a statement.
@@ -306,7 +309,7 @@ impl Sql {
         // Commands run in the connection that writes, which forgets its catalog at each change of the schema.
         let lacks_amounts = mode == Mode::Command
             && known.catalog.as_ref().is_some_and(|(_, catalog)| !catalog.has_amounts);
-        if lacks_amounts && !has_decimal && !names_decimal(statement) {
+        if lacks_amounts && !has_decimal && !makes_amounts(statement) {
             return Ok(None);
         }
         let given = given();

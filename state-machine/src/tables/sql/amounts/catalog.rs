@@ -2,11 +2,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::value::{Affinity, Collation, ColumnId, Kind, Order, Origin, Shape, Type};
+use super::value::{
+    Affinity, Collation, ColumnId, Kind, Order, Origin, Shape, Type, order_of_texts,
+};
 use crate::tables::sql::tokens::{self, code};
 use crate::tables::sql::{Sql, has_word};
 
-const OF_JSON: [&str; 4] = ["json_each", "json_tree", "jsonb_each", "jsonb_tree"];
+/// How the names of the tables begin that the schema does not list.
+const BUILT_IN: [&str; 7] =
+    ["json_each", "json_tree", "jsonb_each", "jsonb_tree", "generate_series", "pragma_", "sqlite_"];
+
+/// How SQLite computes a column of a subquery.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Accuracy {
+    #[default]
+    Exact,
+    /// With floats, unless the column becomes an amount.
+    Floats,
+    /// It has no exact form.
+    Uncertain,
+}
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Column {
@@ -14,6 +29,7 @@ pub(super) struct Column {
     pub(super) of: Type,
     /// Of a subquery, which can still make it an amount.
     pub(super) id: Option<ColumnId>,
+    pub(super) accuracy: Accuracy,
     /// The digits after the point that its declared type keeps.
     pub(super) scale: Option<u32>,
     /// `*` leaves it out.
@@ -72,6 +88,10 @@ fn scale_of(declared_type: &str) -> Option<u32> {
     scale.trim().parse().ok().filter(|_| has_word(name, "decimal"))
 }
 
+fn is_built_in(table: &str) -> bool {
+    BUILT_IN.iter().any(|start| table.starts_with(start))
+}
+
 fn columns_of(sql: &Sql, table: &str) -> rusqlite::Result<Vec<Column>> {
     let mut select = sql.own("SELECT name, type, hidden FROM pragma_table_xinfo(?)")?;
     let rows = select.query_map([table], |row| row.try_into())?;
@@ -79,15 +99,19 @@ fn columns_of(sql: &Sql, table: &str) -> rusqlite::Result<Vec<Column>> {
 
     let mut columns = Vec::new();
     for (name, declared_type, hidden) in rows {
-        let collation = if OF_JSON.contains(&table) {
+        let collation = if is_built_in(table) {
             None
         } else {
             sql.db.column_metadata(Some("main"), table, &name)?.1
         };
-        let order = collation.map_or(Order::Other, |name| Order::named(&name.to_string_lossy()));
+        let collation =
+            collation.map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let order = Order::named(&collation);
 
         let mut of = declared(&declared_type);
-        (of.shape, of.collation) = (Shape::Column, Collation::OfColumn(order));
+        of.shape = Shape::Column;
+        of.collation = Collation::OfColumn(order);
+        of.order_of_texts = order_of_texts(&collation);
         if order != Order::Other && of.affinity != Affinity::Number {
             of.kind = Kind::Amount;
             of.origin = Origin::Plain;
@@ -98,6 +122,7 @@ fn columns_of(sql: &Sql, table: &str) -> rusqlite::Result<Vec<Column>> {
             name,
             of,
             id: None,
+            accuracy: Accuracy::Exact,
             scale: scale_of(&declared_type),
             is_hidden: hidden == 1,
             is_generated: hidden > 1,
@@ -130,11 +155,14 @@ pub(super) fn names_decimal(sql: &str) -> bool {
     has_word(sql, "decimal")
 }
 
+/// Whether a statement can have an amount, whichever tables it reads.
+pub(super) fn makes_amounts(statement: &str) -> bool {
+    names_decimal(statement) || has_word(statement, "numeric")
+}
+
 impl Catalog {
     pub(super) fn of(sql: &Sql) -> rusqlite::Result<Self> {
         let mut catalog = Self::default();
-        catalog.unread.extend(OF_JSON.map(|name| (name.to_owned(), None)));
-
         let mut select = sql.own(
             "SELECT lower(name), type = 'view', sql FROM sqlite_schema WHERE type IN ('view', 'table')",
         )?;
@@ -153,6 +181,9 @@ impl Catalog {
         let mut has_amounts = false;
 
         while let Some(name) = waiting.pop() {
+            if is_built_in(&name) && !self.tables.contains_key(&name) {
+                self.unread.entry(name.clone()).or_default();
+            }
             if let Some(view) = self.unread.get(&name) {
                 let table = match view {
                     Some(definition) => Table::View(definition.clone()),

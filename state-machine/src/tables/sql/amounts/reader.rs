@@ -56,6 +56,8 @@ struct Reader<'a> {
     views: BTreeMap<String, Vec<Column>>,
     /// How often the author has written `COLLATE` in the present query.
     written_collations: usize,
+    /// The [order of texts](super::value::order_of_texts) that the last of them has named.
+    written_order: Option<&'static str>,
     depth: usize,
     is_too_deep: bool,
 }
@@ -99,6 +101,7 @@ impl<'a> Reader<'a> {
             common: Common::default(),
             views: BTreeMap::new(),
             written_collations: 0,
+            written_order: None,
             depth: 0,
             is_too_deep: false,
         }

@@ -154,7 +154,7 @@ impl Rules {
     /// For a value by which rows are sorted or grouped.
     pub(super) fn sort(&mut self, value: &mut Value) {
         if self.manner == Manner::AsWritten {
-            if value.of.is_plain_amount() && value.of.order().is_none() {
+            if value.of.lacks_order() {
                 self.findings.push(Finding::Wrong(needs_order(value)));
             }
         } else if value.of.is_amount() {
@@ -165,6 +165,13 @@ impl Rules {
     /// For a column of a view. Other programs, such as the shell `sqlite3`, compare it as it is stored.
     pub(super) fn check_column_of_view(&mut self, value: &Value) {
         if value.of.is_plain_amount() && value.of.order().is_none() {
+            self.doubt(needs_order(value));
+        }
+    }
+
+    /// For a later part of a union whose first part is an amount. A number sorts before each amount.
+    pub(super) fn check_beside_amount(&mut self, value: &Value) {
+        if value.of.kind.is_number() {
             self.doubt(needs_order(value));
         }
     }

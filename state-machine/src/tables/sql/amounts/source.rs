@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::thread;
 
-use sqlite3_parser::ast::{Cmd, Expr, OneSelect, ResultColumn, Stmt};
+use sqlite3_parser::ast::{Cmd, OneSelect, ResultColumn, Stmt};
 use sqlite3_parser::lexer::sql::Parser;
 use sqlite3_parser::{Bump, FallibleIterator};
 
@@ -95,7 +95,7 @@ fn with_offset(text: &str) -> Option<String> {
     Some(swapped(start?, comma?, text.len()))
 }
 
-/// Returns the text of each column of each `SELECT` and `RETURNING`.
+/// Returns the text of each column of each `SELECT` and `RETURNING`. Those of outer queries come first.
 fn result_columns(text: &str) -> Vec<&str> {
     let mut columns = Vec::new();
     // For each open bracket: where its present column begins, if it has one.
@@ -105,12 +105,13 @@ fn result_columns(text: &str) -> Vec<&str> {
     for token in code(text) {
         let end = token.at + token.text.len();
         let is_after = |word: &str| previous.eq_ignore_ascii_case(word);
+        let depth = starts.len();
         let Some(start) = starts.last_mut() else { break };
 
         let is_operator = token.is(&["FROM"]) && is_after("DISTINCT");
         if token.is(&AFTER_COLUMNS) && !is_operator || token.is(&[",", ")"]) {
             let ended = start.take();
-            columns.extend(ended.map(|start| text[start..token.at].trim_ascii()));
+            columns.extend(ended.map(|start| (depth, text[start..token.at].trim_ascii())));
             *start = ended.filter(|_| token.text == ",").map(|_| end);
         }
         if token.is(&["SELECT", "RETURNING"])
@@ -125,8 +126,9 @@ fn result_columns(text: &str) -> Vec<&str> {
         }
         previous = token.text;
     }
-    columns.extend(starts.into_iter().flatten().map(|start| text[start..].trim_ascii()));
-    columns
+    columns.extend(starts.into_iter().flatten().map(|start| (1, text[start..].trim_ascii())));
+    columns.sort_by_key(|(depth, _)| *depth);
+    columns.into_iter().map(|(_, column)| column).collect()
 }
 
 /// Returns what the library prints for a column without an alias.

@@ -1,3 +1,4 @@
+mod contexts;
 mod spelling;
 
 use proptest::prelude::*;

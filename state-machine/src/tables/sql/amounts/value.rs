@@ -98,6 +98,21 @@ pub(super) enum Collation {
     Own(Order),
     /// A part of the expression has `COLLATE`, which SQLite may pass on to the whole.
     Spread,
+    /// The rules have covered such a part with `COLLATE BINARY`, because the whole is a text.
+    Covered,
+}
+
+/// Around the decimal functions, `CAST(… AS INTEGER)` has always cut the fraction off, and programs rely on that.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ToInteger {
+    #[default]
+    Rounds,
+    Cuts,
+}
+
+/// Returns the name of a collation for texts that is not the usual one.
+pub(super) fn order_of_texts(name: &str) -> Option<&'static str> {
+    ["NOCASE", "RTRIM"].into_iter().find(|known| name.eq_ignore_ascii_case(known))
 }
 
 /// Release 0.1.21 refused arithmetic on the amounts that it could see, and computed all others as floats.
@@ -119,6 +134,8 @@ pub(super) enum Shape {
     /// With its number, from 1.
     Parameter(usize),
     Column,
+    /// `||` with an amount, and without brackets.
+    Joined,
     #[default]
     Other,
 }
@@ -129,8 +146,11 @@ pub(super) struct Type {
     pub(super) shape: Shape,
     pub(super) affinity: Affinity,
     pub(super) collation: Collation,
+    /// See [`order_of_texts`].
+    pub(super) order_of_texts: Option<&'static str>,
     /// This and the following fields describe only an amount.
     pub(super) origin: Origin,
+    pub(super) to_integer: ToInteger,
     /// It can be a number of SQLite, as in `coalesce(amount, 0)`.
     pub(super) has_numbers: bool,
     /// It can be a text that is no number, as in `coalesce(amount, 'n/a')`.
@@ -155,6 +175,7 @@ impl Type {
         for part in all.filter(|_| kind == Kind::Amount) {
             let is_unknown = part.kind == Kind::Unknown;
             choice.origin = choice.origin.max(part.origin);
+            choice.to_integer = choice.to_integer.max(part.to_integer);
             choice.has_numbers |= part.has_numbers || part.kind.is_number() || is_unknown;
             choice.has_words |= part.has_words || part.kind == Kind::Text || is_unknown;
             choice.is_computed |= part.is_computed;
@@ -181,8 +202,13 @@ impl Type {
     pub(super) fn order(self) -> Option<Order> {
         match self.collation {
             Collation::OfColumn(order) | Collation::Own(order) => Some(order),
-            Collation::None | Collation::Spread => None,
+            Collation::None | Collation::Spread | Collation::Covered => None,
         }
+    }
+
+    /// Whether this is a plain amount that SQLite would sort as a text.
+    pub(super) fn lacks_order(self) -> bool {
+        self.is_plain_amount() && self.order().is_none_or(|order| order == Order::Other)
     }
 
     /// Whether SQLite sorts this amount by its value, as it stands.
@@ -243,13 +269,15 @@ impl Value {
     /// Whether SQLite has a float here that can differ from the number of PostgreSQL.
     pub(super) fn is_inexact(&self) -> bool {
         let digits = self.sql.bytes().filter(u8::is_ascii_digit).count();
-        self.of.kind == Kind::Fraction && (!self.of.is_constant() || digits > f64::DIGITS as usize)
+        let is_long = digits > f64::DIGITS as usize;
+        self.of.kind == Kind::Fraction && (!self.of.is_constant() || is_long)
+            || self.of.kind == Kind::Digits && self.exact != Exact::Same
     }
 
     /// Whether SQLite turns this constant into the right text when it compares it with a column of amounts.
     pub(super) fn is_short_number(&self) -> bool {
         let is_short_fraction = |(whole, fraction): (&str, &str)| {
-            whole.len() <= 9 && fraction.len() <= 3 && fraction.parse::<u16>().is_ok()
+            whole.len() <= 9 && fraction.len() <= 4 && fraction.parse::<u16>().is_ok()
         };
         let is_short = self.of.kind == Kind::Integer
             || self.of.kind == Kind::Fraction

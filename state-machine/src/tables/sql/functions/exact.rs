@@ -57,6 +57,7 @@ pub(super) fn all() -> Vec<Pure> {
             Ok(number(call.get_raw(0), call.get_raw(1).as_str().ok())?.into())
         }),
         pure("outrigger_of_float", 1, of_float),
+        pure("outrigger_within", 2, within),
         unary("outrigger_short", |amount| Ok(shortened(amount).into())),
         unary("outrigger_integer", |amount| to_integer(&amount.rounded_to(0).units)),
         unary("outrigger_number", |amount| beside_integers(&amount)),
@@ -116,10 +117,27 @@ fn of_float(call: &Context<'_>) -> Result<Value> {
     Ok(number(digits.as_str().into(), None)?.map(|amount| amount.trimmed(0)).into())
 }
 
-/// Returns the digits that a float with this value has.
+/// Returns the digits that a number of SQLite with this value has. A float keeps one after the point.
 fn shortened(amount: Number) -> Number {
+    if amount.scale == 0 {
+        return amount;
+    }
     let short = amount.trimmed(0);
     if short.scale == 0 { Number { units: short.units * 10, scale: 1 } } else { short }
+}
+
+/// Refuses an amount with more digits before the point than its type has.
+fn within(call: &Context<'_>) -> Result<Value> {
+    let Some(amount) = number(call.get_raw(0), None)? else { return Ok(Value::Null) };
+    let whole_digits: i64 = call.get(1)?;
+
+    let digits = i64::try_from(amount.units.magnitude().to_string().len()).unwrap_or(i64::MAX);
+    if amount.units != BigInt::ZERO && digits - i64::from(amount.scale) > whole_digits {
+        return Err(invalid(&format!(
+            "an amount is too large for its CAST, which leaves {whole_digits} digits before the point"
+        )));
+    }
+    Ok(amount.into())
 }
 
 fn whole_towards(amount: &Number, direction: Sign) -> Number {

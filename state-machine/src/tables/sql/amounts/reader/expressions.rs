@@ -13,9 +13,10 @@ use crate::tables::sql::amounts::catalog::{Column, unquoted};
 use crate::tables::sql::amounts::rules::{Call, Comparison, Rules, Sign};
 use crate::tables::sql::amounts::source::MAX_DEPTH;
 use crate::tables::sql::amounts::value::{
-    Affinity, Collation, Kind, Order, Origin, Parameter, Shape, Type, Value,
+    Affinity, Collation, Kind, Order, Origin, Parameter, Shape, Type, Value, order_of_texts,
 };
 use crate::tables::sql::functions::is_number;
+use crate::tables::sql::quoted;
 
 const RANGE: &str = "SQLite measures the RANGE of a window only on integers and floats, and not on an amount. \
                      Write ROWS or GROUPS, or order by CAST(… AS REAL)";
@@ -157,6 +158,10 @@ impl Reader<'_> {
         // Otherwise `CASE WHEN a - b > 0 THEN 'plus' END` would have the collation of amounts, for which each word is 0.
         if has_added && matches!(value.of.kind, Kind::Text | Kind::Digits | Kind::Unknown) {
             value.sql = self.rules.collate(&format!("({})", value.sql), Order::Other);
+            value.of.collation = Collation::Covered;
+            if let Some(order) = self.written_order.filter(|_| self.written_collations > written) {
+                value.sql = format!("({} COLLATE {order})", value.sql);
+            }
         }
         value
     }
@@ -199,6 +204,7 @@ impl Reader<'_> {
             }
             Expr::Collate(operand, name) => {
                 self.written_collations += 1;
+                self.written_order = order_of_texts(&unquoted(name));
                 Rules::with_collation(self.expression(operand), name, Order::named(&unquoted(name)))
             }
             Expr::FunctionCall { name, distinctness, args, order_by, filter_over } => {
@@ -270,11 +276,11 @@ impl Reader<'_> {
                 truth(format!("{left}{} IN ({})", not(*is_negated), query.sql))
             }
             Expr::InTable { lhs, not: is_negated, rhs, args } => {
-                let left = self.side(lhs);
+                let mut left = self.side(lhs);
                 let columns = self.rows_of(rhs).columns;
-                let left = self.looked_up(left, &columns);
                 let arguments = args.map(|arguments| self.arguments(arguments)).unwrap_or_default();
-                truth(format!("{left}{} IN {rhs}{arguments}", not(*is_negated)))
+                let rows = self.table_as_list(&mut left, &columns, format!("{rhs}{arguments}"));
+                truth(format!("{}{} IN {rows}", left.into_sql(), not(*is_negated)))
             }
         }
     }
@@ -299,6 +305,9 @@ impl Reader<'_> {
         let mut value = self.expression(only);
         if !value.of.is_constant() || value.sql.starts_with('-') {
             value.sql = format!("({})", value.sql);
+        }
+        if value.of.shape == Shape::Joined {
+            value.of.shape = Shape::Other;
         }
         value
     }
@@ -332,6 +341,7 @@ impl Reader<'_> {
         enum Job {
             Compute(Sign),
             Compare(&'static str, Comparison),
+            Join,
             Other(&'static str, Kind),
         }
         let is_truth =
@@ -360,7 +370,7 @@ impl Reader<'_> {
             Operator::BitwiseOr => Job::Other("|", Kind::Integer),
             Operator::LeftShift => Job::Other("<<", Kind::Integer),
             Operator::RightShift => Job::Other(">>", Kind::Integer),
-            Operator::Concat => Job::Other("||", Kind::Text),
+            Operator::Concat => Job::Join,
             Operator::ArrowRight => Job::Other("->", Kind::Text),
             Operator::ArrowRightShift => Job::Other("->>", Kind::Unknown),
         };
@@ -372,6 +382,15 @@ impl Reader<'_> {
             }
             Job::Compare(sign, comparison) => {
                 truth(self.compared(&[left, right], comparison).join(&format!(" {sign} ")))
+            }
+            Job::Join => {
+                let parts = [self.expression(left), self.expression(right)];
+                let has_amount = parts.iter().any(|part| {
+                    part.of.is_amount() && !part.of.is_parameter() || part.of.shape == Shape::Joined
+                });
+                let shape = if has_amount { Shape::Joined } else { Shape::Other };
+                let sql = format!("{} || {}", parts[0].sql, parts[1].sql);
+                Value::new(sql, Type { shape, ..Type::of(Kind::Text) })
             }
             Job::Other(sign, kind) => {
                 Value::of_kind(format!("{} {sign} {}", self.sql_of(left), self.sql_of(right)), kind)
@@ -460,6 +479,25 @@ impl Reader<'_> {
             }
         }
         left.into_sql()
+    }
+
+    /// Returns what stands after `IN` in place of a table. The table itself must stay, because other parts may read it.
+    fn table_as_list(&mut self, left: &mut Side, columns: &[Column], table: String) -> String {
+        let mut is_changed = false;
+        let mut selected = Vec::new();
+        for (at, column) in columns.iter().filter(|column| !column.is_hidden).enumerate() {
+            let name = quoted(&column.name);
+            let mut listed = value_of(name.clone(), column);
+            if let Some(value) = left.value(at) {
+                self.rules.compare_with_column(value, column.of, None);
+                if let Some(order) = value.of.order().filter(|_| value.of.is_sorted()) {
+                    self.rules.sort_by(&mut listed, order);
+                }
+            }
+            is_changed |= listed.sql != name;
+            selected.push(listed.sql);
+        }
+        if is_changed { format!("(SELECT {} FROM {table})", selected.join(", ")) } else { table }
     }
 
     /// Returns the SQL of a value by which rows are sorted or grouped, and whether it is an amount.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Reader;
-use crate::tables::sql::amounts::catalog::Column;
+use crate::tables::sql::amounts::catalog::{Accuracy, Column};
 use crate::tables::sql::amounts::value::{Affinity, Collation, Exact, Kind, Shape, Type, Value};
 
 const ROWIDS: [&str; 3] = ["rowid", "oid", "_rowid_"];
@@ -77,12 +77,22 @@ impl Scope {
     }
 }
 
+pub(super) fn accuracy_of(value: &Value) -> Accuracy {
+    if value.exact == Exact::Uncertain && !value.of.is_amount() {
+        Accuracy::Uncertain
+    } else if value.of.kind == Kind::Fraction || value.is_inexact() {
+        Accuracy::Floats
+    } else {
+        Accuracy::Exact
+    }
+}
+
 pub(super) fn value_of(sql: String, column: &Column) -> Value {
-    let exact = match column.id {
-        _ if column.of.kind != Kind::Fraction => Exact::Same,
-        Some(id) => Exact::After(vec![id]),
-        // A view has computed it with floats.
-        None => Exact::Uncertain,
+    let exact = match (column.accuracy, column.id) {
+        (Accuracy::Exact, _) => Exact::Same,
+        (Accuracy::Floats, Some(id)) => Exact::After(vec![id]),
+        // A view cannot be changed.
+        (Accuracy::Floats, None) | (Accuracy::Uncertain, _) => Exact::Uncertain,
     };
     Value { sql, of: column.of, exact }
 }

@@ -7,8 +7,8 @@ use sqlite3_parser::ast::{
 
 use super::Reader;
 use super::expressions::{as_column, without_brackets};
-use super::names::{Alias, Scope, value_of};
-use crate::tables::sql::amounts::catalog::{Column, unquoted};
+use super::names::{Alias, Scope, accuracy_of, value_of};
+use crate::tables::sql::amounts::catalog::{Accuracy, Column, unquoted};
 use crate::tables::sql::amounts::rules::Manner;
 use crate::tables::sql::amounts::value::{
     Affinity, Collation, ColumnId, Kind, Order, Origin, Shape, Type, Value,
@@ -321,7 +321,9 @@ impl Reader<'_> {
     fn values(&mut self, rows: &[sqlite3_parser::Vec<'_, Expr<'_>>]) -> Part {
         let mut row = |values: &[Expr<'_>]| {
             let outputs = (1..).zip(values).map(|(number, value)| {
-                Output::new(self.expression(value), format!("column{number}"))
+                let mut value = self.expression(value);
+                value.of.origin = value.of.origin.min(Origin::Hidden);
+                Output::new(value, format!("column{number}"))
             });
             outputs.collect()
         };
@@ -423,7 +425,8 @@ impl Reader<'_> {
     fn note_aliases(&mut self, outputs: &mut [Output], query: usize) {
         for (at, output) in outputs.iter_mut().enumerate() {
             let id = (query, at);
-            if output.value.of.kind == Kind::Fraction && self.rules.learned.columns.contains(&id) {
+            let has_floats = accuracy_of(&output.value) == Accuracy::Floats;
+            if has_floats && self.rules.learned.columns.contains(&id) {
                 self.make_amount(&mut output.value, Order::Amounts, true);
             }
             if output.has_alias {
@@ -431,6 +434,7 @@ impl Reader<'_> {
                     name: output.name.clone(),
                     of: output.value.of,
                     id: Some(id),
+                    accuracy: accuracy_of(&output.value),
                     ..Column::default()
                 };
                 self.scope().aliases.insert(at, Alias { column, is_used: false });
@@ -440,8 +444,8 @@ impl Reader<'_> {
 
     /// `is_alone`: no other part of its column has been an amount, so the program has got numbers.
     fn make_amount(&mut self, value: &mut Value, order: Order, is_alone: bool) {
-        let is_fraction = value.of.kind == Kind::Fraction && self.rules.is_exact();
-        let is_computed = is_fraction && (is_alone || value.is_inexact());
+        let was_number = is_alone && value.of.kind.is_number();
+        let is_computed = self.rules.is_exact() && (was_number || value.is_inexact());
         if !value.of.is_amount() {
             value.of.origin = Origin::Hidden;
         }
@@ -463,6 +467,9 @@ impl Reader<'_> {
             |outputs: &[&mut Output]| Type::choice(outputs.iter().map(|output| output.value.of));
         let before = joined(&outputs);
 
+        // Release 0.1.21 has gone by the first part alone.
+        let origin = outputs[0].value.of.origin.max(Origin::Hidden);
+
         let is_computed = |value: &Value| value.of.is_computed || value.is_inexact();
         let mixes = outputs.len() > 1
             && self.rules.is_exact()
@@ -472,6 +479,11 @@ impl Reader<'_> {
         if self.rules.manner == Manner::AsWritten {
             let of_view = outputs.iter().filter(|_| place == Place::View);
             of_view.for_each(|output| self.rules.check_column_of_view(&output.value));
+            if outputs[0].value.of.is_plain_amount() && is_compared {
+                for output in &*outputs {
+                    self.rules.check_beside_amount(&output.value);
+                }
+            }
         } else if before.is_amount() && is_compared || self.rules.learned.columns.contains(&id) {
             let order = Order::for_words(before.has_words || before.kind == Kind::Text);
             for output in &mut *outputs {
@@ -486,10 +498,11 @@ impl Reader<'_> {
         of.affinity = if has_one_affinity { first.affinity } else { Affinity::None };
         of.shape = Shape::Column;
         of.collation = Collation::OfColumn(first.order().unwrap_or(Order::Other));
-        if self.rules.manner == Manner::AsWritten && place != Place::Value && !of.is_sorted() {
-            of.origin = of.origin.min(Origin::Hidden);
-        }
-        Column { name: outputs[0].name.clone(), of, id: Some(id), ..Column::default() }
+        of.origin = of.origin.min(origin);
+
+        let accuracies = outputs.iter().map(|output| accuracy_of(&output.value));
+        let accuracy = accuracies.max().filter(|_| !of.is_amount()).unwrap_or_default();
+        Column { name: outputs[0].name.clone(), of, id: Some(id), accuracy, ..Column::default() }
     }
 
     /// Returns the columns after `RETURNING`, which the scope of the statement already has.

@@ -16,7 +16,7 @@ use super::queries::{Place, Query, alias_of, list, rename};
 use crate::tables::sql::amounts::catalog::{Column, Table, unquoted};
 use crate::tables::sql::amounts::rules::Manner;
 use crate::tables::sql::amounts::source::{MAX_DEPTH, Source, parse};
-use crate::tables::sql::amounts::value::Origin;
+use crate::tables::sql::amounts::value::{Origin, ToInteger};
 use crate::tables::sql::quoted;
 
 /// The SQL of the subqueries after one `FROM`, in their order.
@@ -75,7 +75,14 @@ impl Reader<'_> {
                     .collect(),
                 Some(JoinConstraint::On(_)) | None => Vec::new(),
             };
+            let keeps_right = matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::RIGHT));
             for mut rows in self.rows_of_part(&join.table, subqueries) {
+                for name in &joined {
+                    let left = all.iter().find_map(|earlier| earlier.column(name));
+                    if let Some((left, right)) = left.zip(rows.column(name)) {
+                        self.rules.join([left, right], keeps_right);
+                    }
+                }
                 rows.joined.extend(joined.iter().cloned());
                 all.push(rows);
             }
@@ -160,6 +167,7 @@ impl Reader<'_> {
         );
         for column in &mut columns {
             column.id = None;
+            column.of.to_integer = ToInteger::Rounds;
             column.of.origin = if column.of.is_sorted() { Origin::Plain } else { Origin::Hidden };
         }
         Some(columns)

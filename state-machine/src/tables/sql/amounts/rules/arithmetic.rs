@@ -1,7 +1,9 @@
 //! Operators, functions and aggregates of numbers, and the choices among values.
 
 use super::{Finding, Manner, Rules, needs_order, shown};
-use crate::tables::sql::amounts::value::{Exact, Kind, Order, Origin, Shape, Type, Value};
+use crate::tables::sql::amounts::value::{
+    Exact, Kind, Order, Origin, Shape, ToInteger, Type, Value,
+};
 
 const OF_AMOUNTS: [&str; 9] = [
     "decimal",
@@ -33,6 +35,32 @@ const OF_INTEGERS: [&str; 17] = [
     "decimal_cmp",
     "unixepoch",
 ];
+const OF_TEXTS: [&str; 22] = [
+    "lower",
+    "upper",
+    "unicode_lower",
+    "unicode_upper",
+    "substr",
+    "substring",
+    "trim",
+    "ltrim",
+    "rtrim",
+    "replace",
+    "concat",
+    "concat_ws",
+    "group_concat",
+    "string_agg",
+    "printf",
+    "format",
+    "hex",
+    "typeof",
+    "date",
+    "time",
+    "datetime",
+    "strftime",
+];
+const JOINED: &str = "SQLite joins texts with || before it computes, so this would compute with the joined text. \
+                      Write brackets, as in name || (amount * 2)";
 const OF_FLOATS: [&str; 9] =
     ["julianday", "percent_rank", "cume_dist", "pi", "exp", "ln", "log", "log2", "log10"];
 /// A program would take their results for amounts.
@@ -195,6 +223,9 @@ impl Rules {
     }
 
     fn compute_as(&mut self, sql: String, left: &Value, sign: Sign, right: &Value) -> Value {
+        if self.is_exact() && [left, right].iter().any(|side| side.of.shape == Shape::Joined) {
+            self.doubt(JOINED.to_owned());
+        }
         let kind = kind_of(left.of.kind, sign, right.of.kind);
         let function = sign.function(kind);
         if kind == Kind::Amount {
@@ -290,8 +321,22 @@ impl Rules {
             return Value { sql: call.sql(), of, exact };
         }
 
+        // Beside numbers, a parameter has always left the result a number.
+        let all = || call.arguments.iter().map(|argument| argument.of);
+        if all().any(|of| of.kind.is_number())
+            && all().all(|of| of.is_parameter() || !of.is_amount())
+        {
+            if self.manner == Manner::Compared {
+                for amount in call.arguments.iter_mut().filter(|argument| argument.of.is_amount()) {
+                    amount.sql = format!("({} + 0)", amount.sql);
+                }
+                return Value::of_kind(call.sql(), Kind::Unknown);
+            }
+            of.is_computed = true;
+        }
+
         for argument in &mut call.arguments {
-            let lacks_order = argument.of.is_plain_amount() && argument.of.order().is_none();
+            let lacks_order = argument.of.lacks_order();
             if self.manner == Manner::AsWritten && (lacks_order || argument.of.kind.is_number()) {
                 self.findings.push(Finding::Wrong(needs_order(argument)));
             }
@@ -334,16 +379,21 @@ impl Rules {
         let takes_floats = matches!(&*call.name, "decimal" | "decimal_exp");
         let count = if call.name == "decimal_round" { 1 } else { 2 };
         for argument in call.arguments.iter_mut().take(count).filter(|_| !takes_floats) {
-            let is_computed = argument.of.kind == Kind::Fraction && !argument.of.is_constant();
-            if let (true, Exact::Other(exact)) = (is_computed && self.is_exact(), &argument.exact) {
+            let is_computed = argument.is_inexact() && !argument.of.is_constant();
+            if is_computed && self.is_exact() && matches!(argument.exact, Exact::Other(_)) {
                 // Without further zeros, the result has the digits that a right float has given.
-                argument.sql = format!("outrigger_short({exact})");
-            } else if argument.of.kind == Kind::Digits {
+                let zero = if argument.of.kind == Kind::Fraction { "0.0" } else { "0" };
+                let exact = self.exact_or_same(argument);
+                argument.sql = format!("outrigger_short(decimal_add({exact}, '{zero}'))");
+            } else if argument.of.kind == Kind::Digits && argument.of.is_parameter() {
                 self.exact(argument);
             }
         }
         if OF_AMOUNTS.contains(&&*call.name) {
-            Value::new(call.sql(), Type::amount(Origin::Plain))
+            Value::new(
+                call.sql(),
+                Type { to_integer: ToInteger::Cuts, ..Type::amount(Origin::Plain) },
+            )
         } else {
             self.other_function(call)
         }
@@ -381,6 +431,8 @@ impl Rules {
             Kind::Integer
         } else if OF_FLOATS.contains(&name) || INEXACT.contains(&name) {
             Kind::Float
+        } else if OF_TEXTS.contains(&name) {
+            Kind::Text
         } else {
             Kind::Unknown
         };

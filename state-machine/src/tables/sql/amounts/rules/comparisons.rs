@@ -3,6 +3,7 @@
 //! One side, the *anchor*, brings the collation. The other side becomes the text of a number, without a collation of its own.
 
 use super::{Finding, Manner, Rules, needs_order, shown};
+use crate::tables::sql::amounts::catalog::Column;
 use crate::tables::sql::amounts::value::{
     Affinity, Collation, ColumnId, Exact, Kind, Order, Origin, Shape, Type, Value,
 };
@@ -31,20 +32,41 @@ fn meets_number(all: &[Type]) -> bool {
         && all[1..].iter().any(|of| of.affinity != Affinity::Number)
 }
 
-/// Whether the author means texts: by another collation, or by looking for a parameter in a column of texts.
+fn has_only_parameters_as_amounts(all: &[Type]) -> bool {
+    all.iter().all(|of| !of.is_amount() || of.is_parameter())
+}
+
+/// Whether the author means texts: by another collation, or by comparing a parameter with texts.
 fn is_of_texts(all: &[Type], comparison: Comparison) -> bool {
     let is_text = |of: &Type| of.kind == Kind::Text;
     let has_collation = |of: &Type| is_text(of) && of.collation == Collation::Own(Order::Other);
-    let is_search = comparison != Comparison::Order
-        && all.iter().any(|of| is_text(of) && of.shape == Shape::Column)
-        && all.iter().all(|of| !of.is_amount() || of.is_parameter());
-    is_search || all.iter().any(has_collation)
+
+    // A string is an amount only because of another place. A `Decimal` is one everywhere, but can be looked for.
+    let has_decimal = all.iter().any(|of| of.is_plain_amount());
+    let meets_text = all.iter().any(|of| {
+        let is_untyped = of.kind == Kind::Unknown && of.shape == Shape::Column;
+        is_text(of) && !of.is_constant() || !has_decimal && is_untyped
+    });
+    let is_search = meets_text && (comparison != Comparison::Order || !has_decimal);
+
+    is_search && has_only_parameters_as_amounts(all) || all.iter().any(has_collation)
+}
+
+/// Lets the collation of another operand count where the rules have covered their own.
+fn uncover(operands: &mut [&mut Value]) {
+    let Some(order) = operands.iter().find_map(|operand| operand.of.order_of_texts) else { return };
+    for operand in operands.iter_mut().filter(|it| it.of.collation == Collation::Covered) {
+        operand.sql = format!("({} COLLATE {order})", operand.sql);
+    }
 }
 
 impl Rules {
     /// `operands` has the left side, and then each value with which it is compared.
     pub(crate) fn compare(&mut self, operands: &mut [&mut Value], comparison: Comparison) {
         let all: Vec<_> = operands.iter().map(|operand| operand.of).collect();
+        if !all.iter().any(|of| of.is_amount()) {
+            uncover(operands);
+        }
         let Some((left, others)) = operands.split_first_mut() else { return };
         let is_null = |of: &Type| of.kind == Kind::Null;
 
@@ -64,7 +86,11 @@ impl Rules {
             of.kind == Kind::Text
                 && (of.shape == Shape::Literal || of.is_parameter() && !self.is_exact())
         };
-        let has_words = all.iter().any(|of| of.has_words || is_word(of));
+        let may_be_word = |of: &Type| {
+            of.kind == Kind::Unknown && has_only_parameters_as_amounts(&all) && has_amount
+                || of.kind == Kind::Text && !of.is_constant() && comparison == Comparison::List
+        };
+        let has_words = all.iter().any(|of| of.has_words || is_word(of) || may_be_word(of));
         let has_numeric_column = is_numeric_column(all[0])
             || comparison != Comparison::List && matches!(all[1..], [of] if is_numeric_column(of));
         let has_integers = all.iter().any(|of| is_numeric_column(*of) && of.kind == Kind::Integer);
@@ -118,7 +144,7 @@ impl Rules {
         } else {
             self.digits(value)
         };
-        if matches!(of.collation, Collation::Own(_) | Collation::Spread) {
+        if matches!(of.collation, Collation::Own(_) | Collation::Spread | Collation::Covered) {
             value.sql = self.collate(&value.sql, Order::Amounts);
         }
     }
@@ -132,16 +158,39 @@ impl Rules {
     ) {
         let all = [value.of, Type { shape: Shape::Column, ..column }];
         let has_amount = all.iter().any(|of| of.is_amount());
-        if self.manner == Manner::AsWritten
-            || !has_amount
-            || is_of_texts(&all, Comparison::Equality)
-        {
+        if !has_amount || is_of_texts(&all, Comparison::Equality) {
+            return;
+        } else if self.manner == Manner::AsWritten {
+            if value.of.lacks_order()
+                && column.kind.is_number()
+                && column.affinity != Affinity::Number
+            {
+                self.findings.push(Finding::Wrong(needs_order(value)));
+            }
             return;
         }
 
         self.learned.columns.extend(id.filter(|_| !column.is_sorted()));
         let is_word = value.of.kind == Kind::Text && value.of.shape == Shape::Literal;
         self.sort_by(value, Order::for_words(value.of.has_words || column.has_words || is_word));
+    }
+
+    /// For two columns that `USING` or `NATURAL` joins. `keeps_right`: their common name can have a value of either.
+    pub(crate) fn join(&mut self, columns: [&Column; 2], keeps_right: bool) {
+        if !self.is_exact() || !columns.iter().any(|column| column.of.is_amount()) {
+            return;
+        }
+        let converts = |of: Type| of.affinity == Affinity::Number && !keeps_right;
+        for column in columns.iter().filter(|it| !it.of.is_sorted() && !converts(it.of)) {
+            if let Some(id) = column.id {
+                self.learned.columns.insert(id);
+            } else if keeps_right {
+                self.doubt(format!(
+                    "the column {} is an amount in only one of the joined tables. Write the join with ON",
+                    shown(&column.name)
+                ));
+            }
+        }
     }
 
     /// Notes whether SQLite gets a comparison wrong as it is written.
@@ -152,8 +201,9 @@ impl Rules {
             if comparison == Comparison::List { &[left.of][..] } else { &[left.of, right.of] };
 
         // A column converts the other side, and a column of amounts also brings its collation.
-        let has_column =
-            deciding.iter().any(|of| of.shape == Shape::Column || of.affinity == Affinity::Number);
+        let has_column = deciding.iter().any(|of| {
+            of.shape == Shape::Column && !of.lacks_order() || of.affinity == Affinity::Number
+        });
         if !amount.of.is_plain_amount() || other.of.kind == Kind::Null || has_column {
             return;
         }

@@ -2,10 +2,11 @@
 
 use super::arithmetic::UNCERTAIN;
 use super::{Rules, shown};
-use crate::tables::sql::amounts::catalog::{Column, declared};
+use crate::tables::sql::amounts::catalog::{Column, declared, unquoted};
 use crate::tables::sql::amounts::value::{
-    Affinity, Collation, Exact, Kind, Order, Origin, Shape, Type, Value,
+    Affinity, Collation, Exact, Kind, Order, Origin, Shape, ToInteger, Type, Value, order_of_texts,
 };
+use crate::tables::sql::has_word;
 
 const NUMERIC: [&str; 3] = ["NUMERIC", "DECIMAL", "DEC"];
 
@@ -24,20 +25,16 @@ impl Rules {
         let mut of = declared(name);
         // SQLite looks through a cast for the collation.
         of.collation = value.of.collation;
+        of.to_integer = value.of.to_integer;
 
         if NUMERIC.iter().any(|numeric| name.eq_ignore_ascii_case(numeric)) {
-            let scale = size.get(1).map(String::as_str).or(size.first().map(|_| "0"));
-            return self.cast_to_numeric(value, Value::new(sql, of), scale);
-        } else if of.kind != Kind::Integer {
+            return self.cast_to_numeric(value, Value::new(sql, of), size);
+        } else if !has_word(name, "int") {
             return Value::new(sql, of);
         }
 
-        // Around a decimal function, the cast has always cut the fraction off, and programs rely on that.
-        let is_call_of_author = value.of.is_plain_amount()
-            && !value.of.is_computed
-            && value.sql.trim_start_matches(['(', '"']).to_ascii_lowercase().starts_with("decimal");
         let rounded = |exact: &str| format!("outrigger_integer({exact})");
-        if value.of.is_amount() && self.is_exact() && !is_call_of_author {
+        if value.of.is_amount() && self.is_exact() && value.of.to_integer == ToInteger::Rounds {
             return Value::of_kind(rounded(&self.exact_or_same(value)), Kind::Integer);
         }
         let exact = match value.of.kind {
@@ -55,12 +52,15 @@ impl Rules {
     }
 
     /// `written` is the cast as SQLite computes it, which is with a float, and without its scale.
-    fn cast_to_numeric(&mut self, value: &Value, mut written: Value, scale: Option<&str>) -> Value {
+    fn cast_to_numeric(&mut self, value: &Value, mut written: Value, size: &[String]) -> Value {
         let convert = |exact: &str| {
             let amount = to_amount(exact, value.of.kind);
-            scale.map_or(amount.clone(), |scale| format!("decimal_round({amount}, {scale})"))
+            let Some(precision) = size.first() else { return amount };
+            let scale = size.get(1).map_or("0", String::as_str);
+            format!("outrigger_within(decimal_round({amount}, {scale}), {precision} - {scale})")
         };
-        if value.of.is_amount() && self.is_exact() {
+        // That is how an author from PostgreSQL says that a parameter is an amount.
+        if (value.of.is_amount() || value.of.is_parameter()) && self.is_exact() {
             let of = Type { is_computed: true, ..Type::amount(Origin::Cast) };
             return Value::new(convert(&self.exact_or_same(value)), of);
         }
@@ -90,6 +90,7 @@ impl Rules {
             of.has_words = order == Order::AmountsOrWords;
         }
         of.collation = Collation::Own(order);
+        of.order_of_texts = order_of_texts(&unquoted(spelling));
         if of.is_constant() {
             of.shape = Shape::Other;
         }
