@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from support.cluster import dev, harness
 
-from outrigger import AppClient, AsyncAppClient, Sandbox
+from outrigger import App, AppClient, AsyncAppClient, Refused, Sandbox, Transaction
 
 PROGRAM = """
 from decimal import Decimal
@@ -68,6 +68,44 @@ def test_sandbox_gets_the_listed_attributes(program: dict[str, Any]) -> None:
             box.call(program["pay"], "object")
         with pytest.raises(RuntimeError, match="more than 16 KiB"):
             box.call(program["pay"], "long")
+
+
+class Short(Refused):
+    for_clients: Any = frozenset({"missing", "limit"})
+    limit: "Decimal" = Decimal(5)
+    account: "OnlyForTypeCheckers"  # noqa: F821
+
+    def __init__(self, missing: "Decimal", account: "OnlyForTypeCheckers" = None) -> None:  # noqa: F821
+        super().__init__("not enough")
+        self.missing = missing
+
+
+class Declined(Short):
+    for_clients = "status"
+    status = 402
+
+    def __init__(self) -> None:
+        super().__init__(Decimal("0.10"))
+
+    @property
+    def detail(self) -> str:
+        return self.missing.misspelled
+
+
+def test_subclass_sends_its_own_attributes_and_those_of_its_base() -> None:
+    app = App("ledger", {}, edition=2027)
+
+    @app.command
+    def pay(tx: Transaction) -> None:
+        raise Declined
+
+    with Sandbox(app) as box, pytest.raises(Declined) as refusal:
+        box.call(pay)
+
+    sent = {name: vars(refusal.value).get(name) for name in ("missing", "limit", "status")}
+    assert sent == {"missing": Decimal("0.10"), "limit": Decimal(5), "status": 402}
+    with pytest.raises(AttributeError, match="misspelled"):
+        _ = refusal.value.detail
 
 
 def test_each_client_of_a_cluster_gets_the_listed_attributes(

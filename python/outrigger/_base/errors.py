@@ -1,5 +1,6 @@
 """How a request can end without a result."""
 
+import functools
 import typing
 
 
@@ -14,7 +15,9 @@ class Refused(Exception):
 
     if not typing.TYPE_CHECKING:  # A type checker would allow any name.
         def __getattr__(self, name: str) -> object:
-            if not vars(self).get("_outrigger_has_travelled") or name.startswith("_"):
+            # A property runs again, so that its own error shows.
+            is_computed = isinstance(getattr(type(self), name, None), (property, functools.cached_property))
+            if is_computed or not vars(self).get("_outrigger_has_travelled") or name.startswith("_"):
                 return getattr(super(), "__getattr__", self.__getattribute__)(name)
             raise AttributeError(f"{type(self).__name__}.{name} has not reached the client. To send it, "
                                  f"write for_clients = ({name!r},) in that class")

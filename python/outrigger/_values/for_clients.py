@@ -6,7 +6,11 @@ A client can be a browser, so no other attribute leaves the program. They travel
 from __future__ import annotations
 
 import contextlib
+import inspect
+import sys
+import types
 import typing
+from collections.abc import Callable
 from typing import Any
 
 import msgspec
@@ -14,11 +18,15 @@ import msgspec
 from .._base.errors import Refused
 from .arguments import check_finite, encode
 
+_COLLECTIONS = (tuple, list, set, frozenset)
+# From Python 3.14 on, reading an annotation evaluates it. The format 3 is `annotationlib.Format.FORWARDREF`.
+_WITH_UNDEFINED_NAMES: dict[str, Any] = {"format": 3} if sys.version_info >= (3, 14) else {}
+
 
 def write_for_client(error: Refused) -> dict[str, Any]:
     """Returns the member `attributes` for the node. Raises `TypeError` if one of them cannot travel."""
     kind, values = type(error), {}
-    names = _names(kind)
+    names = _names(kind, is_attribute=lambda name: hasattr(error, name))
     for name in names:
         try:
             value = getattr(error, name)
@@ -34,31 +42,54 @@ def write_for_client(error: Refused) -> dict[str, Any]:
 def read_for_client(kind: type[Refused], json: str | bytes) -> dict[str, Any]:
     """Gives each attribute the type that the class declares. Without one, it stays plain JSON."""
     sent = msgspec.json.decode(json, type=dict[str, Any])
-    values = {name: sent[name] for name in _names(kind) if name in sent}
-    hints = _hints(kind) if values else {}
+    values = {name: sent[name] for name in _names(kind, sent.__contains__) if name in sent}
 
-    for name in values.keys() & hints.keys():
+    for name, value in values.items():
         # The program can have a newer class, and the refusal matters more than one of its attributes.
         with contextlib.suppress(TypeError, ValueError, msgspec.ValidationError):
-            values[name] = msgspec.convert(values[name], hints[name], dec_hook=_as_model)
+            values[name] = msgspec.convert(value, _hint(kind, name), dec_hook=_as_model)
     return values
 
 
-def _names(kind: type) -> tuple[str, ...]:
-    """A released class may have an attribute `for_clients` of its own, which lists no names."""
-    names = getattr(kind, "for_clients", ())
-    is_list = isinstance(names, (tuple, list)) and all(isinstance(name, str) for name in names)
-    return tuple(names) if is_list else ()
+def _names(kind: type, is_attribute: Callable[[str], bool]) -> list[str]:
+    """Returns those of the class and of its bases.
+
+    A released class may have an attribute `for_clients` of its own, which lists no names. So a text
+    counts only if it names an attribute, as `("status")` does.
+    """
+    names: list[str] = []
+    for base in reversed(kind.__mro__):
+        listed = vars(base).get("for_clients")
+        if isinstance(listed, str) and is_attribute(listed):
+            names.append(listed)
+        elif isinstance(listed, _COLLECTIONS) and all(isinstance(name, str) for name in listed):
+            # Each node must write the same answer, and the order of a set differs by process.
+            names += listed if isinstance(listed, (tuple, list)) else sorted(listed)
+    return [*dict.fromkeys(names)]
 
 
-def _hints(kind: Any) -> dict[str, Any]:
-    hints: dict[str, Any] = {}
-    for owner in kind.__init__, kind:
-        with contextlib.suppress(
-            NameError, TypeError
-        ):  # A type may be imported only for type checkers.
-            hints |= typing.get_type_hints(owner)
-    return hints
+def _hint(kind: type, name: str) -> Any:
+    """Returns the nearest annotation of an attribute: in a class, or else in an `__init__`."""
+    initializers = [vars(base)["__init__"] for base in kind.__mro__ if "__init__" in vars(base)]
+    owners: list[Any] = [*kind.__mro__, *filter(inspect.isfunction, initializers)]
+
+    for owner in owners:
+        annotations = inspect.get_annotations(owner, **_WITH_UNDEFINED_NAMES)
+        if name not in annotations:
+            continue
+
+        # It is resolved alone, because another type may be imported only for type checkers.
+        alone: Any = types.SimpleNamespace(__annotations__={name: annotations[name]})
+        with contextlib.suppress(NameError, AttributeError, TypeError):
+            return typing.get_type_hints(alone, _names_around(owner))[name]
+    return Any
+
+
+def _names_around(owner: Any) -> dict[str, Any]:
+    """Returns the names that the annotations of a class or a function can use."""
+    if not isinstance(owner, type):
+        return dict(getattr(inspect.unwrap(owner), "__globals__", {}))
+    return {**vars(owner), **getattr(sys.modules.get(owner.__module__), "__dict__", {})}
 
 
 def _of_model(value: Any) -> Any:
