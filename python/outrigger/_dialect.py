@@ -17,11 +17,10 @@ from sqlalchemy.dialects.sqlite.base import (
 from sqlalchemy.sql import elements
 
 from . import dbapi
-from ._orm import decimals
+from ._orm import decimals, uuids
 from ._orm import times as _times
 from ._orm.compiler import Compiler
 from ._orm.kinds import TEMPORAL, Kind, Kinds
-from ._orm.limits import problem_of_counter
 from ._orm.unlisted import stored_default
 from ._program.app import App
 from ._sandbox import Sandbox
@@ -39,7 +38,6 @@ _IN_PLACE_OF_TYPES = {
     "HSTORE": "JSON",
     **dict.fromkeys(["INET", "CIDR", "MACADDR", "MACADDR8"], "String"),
 }
-_WITH_UUIDS = "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND instr(sql, '/* model: Uuid */')"
 _ARITHMETIC = {"+", "-", "*", "/", "%"}
 # A bracket after these words is no call, or a call that takes the text of a decimal as it is.
 _KEEP_DECIMALS = {"and", "or", "not", "in", "between", "case", "when", "then", "else", "cast", "typeof", "length"}
@@ -77,8 +75,6 @@ class _DdlCompiler(SQLiteDDLCompiler):
         constraints = [*table.constraints, *(it for column in table.c for it in column.constraints)]
         if any(dict(it.dialect_kwargs).get("postgresql_nulls_not_distinct") for it in [*constraints, *table.indexes]):
             kinds.refuse(f"SQLite ignores postgresql_nulls_not_distinct in {table.name}. Write a unique Index on func.coalesce(…)")
-        for problem in filter(None, map(problem_of_counter, table.c)):
-            kinds.refuse(problem)
         formulas = [it.sqltext for it in constraints if isinstance(it, CheckConstraint)]
         columns = {it.name.lower(): kinds.of(it) for it in table.c}
         for it in [*formulas, *(it.computed.sqltext for it in table.c if it.computed is not None)]:
@@ -131,18 +127,13 @@ class _Context(SQLiteExecutionContext):
         if isinstance(self.compiled, Compiler) and self.compiled.kinds.checks:
             for values in self.compiled_parameters:
                 self.compiled.check_parameters(values)
-        if self.compiled is not None and getattr(self.dialect, "edition", None):
-            self._spell_uuids()
 
-    def _spell_uuids(self) -> None:
-        """In `text()`, a UUID has no type. It gets the spelling of a model if the statement names a table that has one."""
         rows: Any = self.parameters
-        if not any(isinstance(value, uuid.UUID) for row in rows for value in row):
-            return
-        words = {word[0].strip('"`[]').lower() for word in tokens(self.statement)}
-        tables: Any = self.create_cursor().execute(_WITH_UUIDS)
-        if any(name in words for (name,) in tables):
-            self.parameters = [tuple(value.hex if isinstance(value, uuid.UUID) else value for value in row) for row in rows]
+        has_text = isinstance(self.compiled, Compiler) and self.compiled.text_parameters
+        if has_text and any(isinstance(value, uuids.Untyped) for row in rows for value in row):
+            schema: Any = self.create_default_cursor().execute(uuids.TABLES)
+            spelling = uuids.Spelling(self.statement, schema)
+            self.parameters = [*map(spelling.of_row, rows)]
 
     def create_server_side_cursor(self) -> Any:
         """For `AsyncSession.stream`. The rows arrive at once all the same."""

@@ -42,7 +42,7 @@ def next_migration(app: App, metadata: MetaData, *, add_limits: bool = False) ->
 
 
 def _generate(app: App, metadata: MetaData, add_limits: bool = False) -> tuple[str, list[str]]:
-    """Also returns what the tables keep although no model declares it."""
+    """Also returns notes on what differs from the models, and stays so."""
     with Sandbox(app) as sandbox, engine(sandbox).connect() as connection:
         schema, migration = _Schema(connection, bool(app._edition)), Migration(stops_at_drops=bool(app._edition))
         named = {it.name.lower(): it for it in metadata.tables.values() if it.name.lower() not in schema.without_models}
@@ -52,6 +52,7 @@ def _generate(app: App, metadata: MetaData, add_limits: bool = False) -> tuple[s
                    for key, it in schema.tables.items() if key in models}
         written = {key: it.table for key, it in models.items() if key not in changes}
         written |= {key: it.new for key, it in changes.items() if it.needs_rebuild or it.added}
+        lost = [note for key, it in changes.items() for note in models[key].lost_counters(it.old, schema.next_number(it.old))]
         _write(migration, schema, models, changes)
         for key, model in models.items():
             if model.refusal and (key in written or any(it.sql in migration.statements for it in model.indexes)):
@@ -60,9 +61,10 @@ def _generate(app: App, metadata: MetaData, add_limits: bool = False) -> tuple[s
             for name, error in schema.broken_by(written, models).items():
                 migration.notes.append(reason := f"{name} would no longer work: {error}")
                 migration.stop(reason, "Drop or replace it in this migration")
-    kept = [f"{change.place(it.owner) if it.owner else change.old.name} keeps {' '.join(it.text.split())}"
+    kept = [f"{change.place(it.owner) if it.owner else change.old.name} keeps {' '.join(it.text.split())}, "
+            "which its model does not declare"
             for change in changes.values() for it in change.undeclared]
-    return str(migration) if migration.statements else "", kept
+    return str(migration) if migration.statements else "", [*kept, *lost]
 
 
 def _write(migration: Migration, schema: _Schema, models: dict[str, Declared], changes: dict[str, Change]) -> None:
@@ -88,7 +90,7 @@ def _write(migration: Migration, schema: _Schema, models: dict[str, Declared], c
             _stop_at_users(migration, schema, changes[key])
         else:
             migration.statements += model.creation()
-            migration.notes += model.counter_notes()
+        migration.notes += model.counter_notes(changes[key].added if key in changes else model.columns)
         migration.notes += model.index_notes(wanted)
         migration.statements += [it.sql for it in [*again, *wanted.values()] if it.table == key]
 
@@ -133,6 +135,16 @@ class _Schema:
         old = next(it["type"] for it in self._inspector.get_columns(table.name) if it["name"] == column.name)
         new = model.columns[column.name.lower()]
         return not isinstance(old, sa.types.NullType) and self._alembic.compare_type(sa.Column(column.name, old), new)
+
+    def next_number(self, table: Table) -> int:
+        """Returns the key that a new row would get after the app's migrations."""
+        if table.has_counter:
+            last = self._run("SELECT seq FROM sqlite_sequence WHERE name = ?", (table.name,)).scalar()
+        elif key := table.rowid_column:
+            last = self._run(f"SELECT max({table.columns[key].spelling}) FROM {table.spelling}").scalar()
+        else:
+            last = None
+        return int(last or 0) + 1
 
     def users_of(self, table: Table, key: str) -> list[str]:
         return [name for name, it in self._mentions.items() if {table.name.lower(), key} <= it]
@@ -184,10 +196,10 @@ def main() -> None:
     if not isinstance(app, App) or not isinstance(metadata := getattr(models, "metadata", models), MetaData):
         parser.error("name an App, and then the base class of the models")
     try:
-        sql, kept = _generate(app, metadata, given.add_limits)
+        sql, notes = _generate(app, metadata, given.add_limits)
         print(sql, end="")
         sys.stderr.writelines(it for it in sql.splitlines(keepends=True) if it.startswith("-- Look"))
-        sys.stderr.writelines(f"note: {it}, which its model does not declare\n" for it in kept)
+        sys.stderr.writelines(f"note: {it}\n" for it in notes)
     except (RuntimeError, TypeError, exc.CompileError) as error:
         parser.exit(1, f"error: {error}\n")
 

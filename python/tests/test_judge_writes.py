@@ -183,6 +183,19 @@ WAYS: dict[str, Callable[[orm.Session, Any, dict[str, Any]], Any]] = {
     "upsert": upserted,
 }
 C = ROWS.c
+OTHER = ROWS.alias()
+MEAN = sa.select(func.avg(OTHER.c.small)).scalar_subquery()
+NOTHING = func.nullif(C.small, 3, type_=sa.Integer)
+# SQLAlchemy takes these for integers, or gives them no type.
+FRACTIONS = [
+    C.small * 3 / func.nullif(C.small - 1, 0),
+    C.small + func.greatest(0, func.floor(C.rate)),
+    C.small + func.abs(C.rate),
+    func.abs(C.rate),
+    func.abs(C.small * 1.19),
+    func.coalesce(MEAN, 0) * 100,
+    MEAN,
+]
 STORED_EXPRESSIONS = [
     *(
         {"small": value}
@@ -207,8 +220,13 @@ STORED_EXPRESSIONS = [
         for value in (C.code + "!", func.lower(C.code), C.note, sa.cast(C.code + "!", sa.String(4)))
     ),
     *({"state": sa.cast(value, sa.Enum(State))} for value in (C.code, func.lower(C.code))),
+    *({"cents": value} for value in FRACTIONS),
+    *({name: C.code} for name in ("count", "rate", "exact", "is_due", "day", "at", "key")),
+    *({name: func.lower(C.code)} for name in ("count", "rate", "day", "at", "key")),
+    *({"is_due": value} for value in (C.small, C.small > 1)),
+    {"key": sa.cast(C.code, sa.Uuid)},
+    {"note": C.rate * 2},
 ]
-OTHER = ROWS.alias()
 EXPRESSIONS = [
     *(
         sa.cast(text, type_)
@@ -220,6 +238,27 @@ EXPRESSIONS = [
         for factor in (0.1 + 0.2, 1e30)
         for type_ in (sa.BigInteger, sa.Numeric)
     ),
+    *(sa.cast(value, sa.Integer) for value in FRACTIONS),
+    *(
+        sa.cast(text, type_)
+        for text in (func.substr(C.code, 2), func.substr(C.note, 1, 2), func.trim(C.note))
+        for type_ in (sa.Integer, sa.Double)
+    ),
+    *(sa.cast(sa.literal("9" * digits), sa.BigInteger) for digits in (18, 19, 20)),
+    *(sa.cast(C.cents, type_) for type_ in (sa.SmallInteger, sa.Integer, sa.BigInteger)),
+    *(sa.cast(C.price * factor, sa.Numeric(4, 2)) for factor in (5, 6, -6)),
+    sa.cast(C.price * C.cents, sa.BigInteger),
+    *(sa.cast(sa.cast(text, sa.Uuid), sa.String) for text in (C.code, sa.literal(str(KEY)))),
+    *(func.round(C.rate + step) for step in (0, 1, -5, 0.1)),
+    *(sa.cast(C.rate * factor, sa.String) for factor in (1, 2, 1 / 3, -1e-7, 4e14)),
+    func.concat(C.code, C.rate * 2),
+    C.code.concat(C.rate * 2),
+    *(dividend // divisor for dividend in (NOTHING, C.small) for divisor in (0, C.small - 3)),
+    sa.case((C.small > 5, C.small // 0), else_=0),
+    C.small.bool_op("IN")(
+        sa.union_all(sa.select(OTHER.c.id), sa.select(OTHER.c.small)).scalar_subquery()
+    ),
+    sa.tuple_(C.id, C.small) == sa.select(sa.literal_column("1, 3")).scalar_subquery(),
     sa.cast(C.code, sa.String(2)),
     sa.cast(C.count, sa.String(3)),
     sa.cast(sa.cast(C.rate, sa.Numeric(9, 2)), sa.String),
@@ -254,6 +293,14 @@ EXPRESSIONS = [
 ]
 QUERIES = [
     *(sa.select(expression).select_from(ROWS) for expression in EXPRESSIONS),
+    sa.select(C.small // 0).where(C.id < 0),
+    *(
+        sa.select(func.sum(column) / func.count()).where(C.id < 0)
+        for column in (C.small, C.rate, C.price)
+    ),
+    sa.update(ROWS)
+    .values(small=4)
+    .returning(sa.select(OTHER.c.code).where(OTHER.c.id == C.id).scalar_subquery()),
     sa.union_all(
         sa.select(sa.literal(0).label("x")), sa.select(C.price), sa.select(C.small)
     ).order_by("x"),
@@ -267,8 +314,8 @@ REFUSED = [
     func.substr(C.code, -2),
     func.substring(C.code, "a."),
     func.format("%s", C.code),
-    sa.cast(C.rate, sa.String),
-    func.concat(C.rate),
+    sa.cast(C.rate * 1e30 / 3, sa.String),
+    func.date_part("day", C.at - C.at),
 ]
 
 app = App(

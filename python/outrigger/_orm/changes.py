@@ -57,9 +57,10 @@ def change_of(
     new = Table(old.name, old.spelling, {}, [], old.options | model.table.options)
     change = Change(old, new, needs_rebuild=new.options != old.options)
     _merge_columns(change, model.table, has_other_type)
+    _merge_lengths(change, model.table, adds_limits)
 
     # A column that has lived without the limit of its type gets it only with a new type, or if the author asks.
-    limited = {*change.added, *change.retyped, *(it.owner for it in old.clauses if it.is_limit)}
+    limited = {*change.added, *change.retyped, *old.limited}
     wanted = [
         it for it in model.table.clauses if adds_limits or not it.is_limit or it.owner in limited
     ]
@@ -82,7 +83,8 @@ def _merge_columns(change: Change, model: Table, has_other_type: Callable[[Colum
             change.needs_rebuild = True
             continue
         is_changed = not is_same_type(old, new) and has_other_type(old)
-        if old.comment:
+        # A text with a limit was a plain String, because an Enum or a Uuid has a comment in its place.
+        if old.comment or key in change.old.limited and kind_of(old) == "text":
             is_changed |= kind_of(old) != kind_of(new) or not {*members(old)} <= {*members(new)}
         if is_changed or old.type.upper().partition("(")[0].strip() in _FOREIGN_TYPES:
             change.converted.append(key)
@@ -93,6 +95,28 @@ def _merge_columns(change: Change, model: Table, has_other_type: Callable[[Colum
         change.needs_rebuild |= is_changed
     for key, new in model.columns.items():
         change.new.columns.setdefault(key, new)
+
+
+def _merge_lengths(change: Change, model: Table, adds_limits: bool) -> None:
+    """Alembic passes over a length that only one side has.
+
+    So a table from before the limits may lack that length although its model is as it was. Such a table stays.
+    """
+    gets_limits = adds_limits or model.limited & {*change.added, *change.retyped}
+    if not (change.old.limited or gets_limits):
+        return
+
+    for key, old in change.old.columns.items():
+        if key in change.retyped or not (new := model.columns.get(key)):
+            continue
+
+        is_text = kind_of(old) == kind_of(new) == "text"
+        has_limit = key in change.old.limited or key in model.limited
+        has_one_length = ("(" in old.type) != ("(" in new.type)
+        if is_text and has_limit and has_one_length:
+            change.new.columns[key] = new
+            change.retyped.append(key)
+            change.needs_rebuild = True
 
 
 def _merge_clauses(change: Change, model: Table, keys: Mapping[str, tuple[str, ...]]) -> None:

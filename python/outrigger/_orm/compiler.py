@@ -1,7 +1,7 @@
 """Compiles statements so that they give what PostgreSQL gives, and refuses what it cannot.
 
-`kinds` says what each expression is. `decimals`, `times`, `texts` and `json` say what to compile
-in its place, `guards` lets it fail as in PostgreSQL, and `unlisted` refuses what is wrong for
+`kinds` says what each expression is. `decimals`, `times`, `texts`, `json` and `casts` say what to
+compile in its place, `guards` lets it fail as in PostgreSQL, and `unlisted` refuses what is wrong for
 several of these kinds.
 """
 
@@ -17,9 +17,10 @@ from sqlalchemy import select, types, util
 from sqlalchemy.dialects.sqlite.base import SQLiteCompiler
 from sqlalchemy.sql import elements, operators, selectable
 
-from . import guards, limits, texts
+from . import guards, limits, texts, uuids
 from . import json as _json
-from .decimals import Decimals, collated, decimal, has_collation
+from .casts import Casts
+from .decimals import Decimals, collated, has_collation
 from .kinds import (
     BETWEEN,
     DATED,
@@ -32,7 +33,7 @@ from .kinds import (
     Sql,
     bare,
     choices,
-    is_bind,
+    in_place_of,
     is_null,
     is_stored,
     operands,
@@ -41,7 +42,7 @@ from .kinds import (
 )
 from .stored import processor
 from .times import Times, name_of, padded
-from .unlisted import FLOAT_AS_TEXT, check_operator, check_order, check_texts
+from .unlisted import check_operator, check_order, check_texts
 
 # mypy: disable-error-code="no-untyped-call, no-any-return"
 
@@ -67,17 +68,13 @@ _CAST_TO = {
     Kind.TEXT: {Kind.UUID, Kind.BOOLEAN, *TIMES},
     Kind.CLOCK: TIMES,
 }
-_WITH_DASHES = " || '-' || ".join(
-    f"substr({{0}}, {place})" for place in ("1, 8", "9, 4", "13, 4", "17, 4", "21")
-)
-# PostgreSQL rounds a float that lies between two integers to the even one.
-_ROUNDED = "CAST(iif(abs(({0}) - CAST({0} AS INTEGER)) = 0.5, 2 * round(({0}) / 2), round({0})) AS INTEGER)"
 _DISTINCT_ON = (
     "SQLite has no DISTINCT ON, and would compare whole rows. "
     "Keep the rows in which func.row_number().over(partition_by=…, order_by=…) is 1"
 )
 _INTEGERS = (types.Integer, types.BigInteger, types.SmallInteger)
 _DIVISIONS = (operators.truediv, operators.floordiv, operators.mod)
+_OWN_IN = re.compile(r"(?i)\s*(not\s+)?in\s*")  # As in `op("IN")`.
 _LAST_NAME = re.compile(r'( AS |\.)("(?:[^"]|"")*"|[^\W\d]\w*)$')
 _RANGE_WITH_OFFSET = re.compile(r"RANGE BETWEEN .*(?<!UNBOUNDED) (PRECEDING|FOLLOWING)")
 
@@ -110,17 +107,17 @@ def _names_order(it: Any) -> bool:
 
 class Compiler(SQLiteCompiler):
     def __init__(self, dialect: Any, statement: Any, *more: Any, **kw: Any) -> None:
-        self.kinds = Kinds(dialect)
+        self.kinds = Kinds(dialect, is_for_schema=statement is None)
         self._decimals, self._times = Decimals(self.kinds), Times(self.kinds)
-        self._is_for_schema = statement is None
-        # A check or an index keeps the text that it has in existing tables.
-        self._has_guards = self.kinds.has_edition and not self._is_for_schema
-        self._stored_parameters: dict[
-            str, Any
-        ] = {}  # The type of the column, by the key of the parameter.
-        self._unions: list[
-            tuple[int, list[int]]
-        ] = []  # The depth of each, and its columns that mix amounts with integers.
+        self._casts = Casts(self.kinds)
+
+        # The type of the column, by the key of the parameter.
+        self._stored_parameters: dict[str, Any] = {}
+        # The keys of the parameters of `text()` that have no type.
+        self.text_parameters: set[str] = set()
+        # The depth of each union, and its columns that mix amounts with integers.
+        self._unions: list[tuple[int, list[int]]] = []
+
         super().__init__(dialect, statement, *more, **kw)
 
     def visit_outrigger_sql(self, it: Sql, **kw: Any) -> str:
@@ -142,6 +139,8 @@ class Compiler(SQLiteCompiler):
             return super().visit_binary(binary, *more, **kw)
         if isinstance(found := self._for_operator(binary), Sql):
             return self.process(found, **kw)
+        if _OWN_IN.fullmatch(getattr(binary.operator, "opstring", "")):
+            kw["outrigger_list"] = binary.right
         return self._finished(binary, super().visit_binary(found, *more, **kw))
 
     @_in_its_own_order
@@ -160,19 +159,29 @@ class Compiler(SQLiteCompiler):
         if parts := operands(it):
             is_of_times = TEMPORAL.intersection(map(self.kinds.of, parts))
             found = (self._times if is_of_times else self._decimals).arithmetic(it)
-            if self._has_guards and it.operator in _DIVISIONS and not isinstance(found, Sql):
-                found.right = guards.divisor(self.kinds, found.right)
+            if self.kinds.has_guards and it.operator in _DIVISIONS and not isinstance(found, Sql):
+                found.right = guards.divisor(found.left, found.right)
             return found
+        if it.operator is operators.concat_op:
+            return self._concatenation(it)
         if it.operator in _COMPARISONS and not isinstance(bare(it.left), elements.Tuple):
             kinds = {*map(self.kinds.of, [it.left, *others(it)])}
             if Kind.DECIMAL in kinds:
                 return self._decimals.comparison(it)
             # A check keeps the text that it has in existing tables, unless that text is wrong.
-            if kinds & TIMES and (Kind.DATE in kinds or not self._is_for_schema):
+            if kinds & TIMES and (Kind.DATE in kinds or not self.kinds.is_for_schema):
                 return self._times.comparison(it)
             if kinds == {Kind.JSON} and self.kinds.has_edition:
                 return _json.comparison(it)
         return it
+
+    def _concatenation(self, it: Any) -> Any:
+        copy = it._clone()
+        if isinstance(it, elements.BinaryExpression):
+            copy.left, copy.right = map(self._casts.in_text, (it.left, it.right))
+        else:
+            copy.clauses = tuple(map(self._casts.in_text, it.clauses))
+        return copy
 
     @_in_its_own_order
     def visit_neg_unary_operator(self, unary: Any, operator: Any, **kw: Any) -> str:
@@ -249,6 +258,11 @@ class Compiler(SQLiteCompiler):
             check_order(self.kinds, call.arguments)
         if call.name in ("concat", "concat_ws"):
             check_texts(self.kinds, call.arguments)
+            if Kind.FLOAT in map(self.kinds.of, call.arguments) and self.kinds.has_guards:
+                return call.of(call.name, *map(self._casts.in_text, call.arguments))
+        is_to_integer = call.name == "round" and len(call.arguments) == 1
+        if is_to_integer and self.kinds.has_guards and self.kinds.has_float(call.arguments[0]):
+            return Sql(guards.TO_EVEN, call.arguments[0])
         if call.name in ("greatest", "least"):
             return self._extreme(call)
         is_of_texts = not {Kind.DECIMAL, *TEMPORAL}.intersection(map(self.kinds.of, call.arguments))
@@ -256,7 +270,7 @@ class Compiler(SQLiteCompiler):
             return call.of(f"unicode_{call.name}", *call.arguments)
         if call.name in OF_TRUTHS:
             return call.of(OF_TRUTHS[call.name], *call.arguments)
-        if self._has_guards and (found := guards.text_function(self.kinds, call)) is not it:
+        if self.kinds.has_guards and (found := guards.text_function(self.kinds, call)) is not it:
             return found
         found = self._decimals.call(call)
         return self._times.call(call) if found is it else found
@@ -323,9 +337,13 @@ class Compiler(SQLiteCompiler):
 
     def visit_grouping(self, grouping: Any, *more: Any, **kw: Any) -> str:
         is_list = kw.pop("outrigger_list", None) is grouping
+        is_subquery = isinstance(grouping, selectable.ScalarSelect)
+        if is_subquery:  # In RETURNING, SQLAlchemy would write `o.id = u.id` as `id = id`.
+            kw["include_table"] = True
+
         sql = super().visit_grouping(grouping, *more, **kw)
-        is_value = isinstance(grouping, selectable.ScalarSelect) and not is_list
-        if is_value and self._has_guards and not guards.has_one_row(grouping.element):
+        is_value = is_subquery and not is_list
+        if is_value and self.kinds.has_guards and not guards.has_one_row(grouping.element):
             sql = guards.one_row(sql)
         return self._finished(grouping, sql) if is_value else sql
 
@@ -339,6 +357,12 @@ class Compiler(SQLiteCompiler):
         is_column = kw.pop("outrigger_column", None) is bindparam or kw.get("outrigger_values")
         sql = super().visit_bindparam(bindparam, *more, **kw)
         return self._finished(bindparam, sql) if is_column else sql
+
+    def visit_textclause(self, textclause: Any, *more: Any, **kw: Any) -> str:
+        if self.kinds.has_edition:
+            parameters = textclause._bindparams.values()
+            self.text_parameters |= {it.key for it in parameters if it.type._isnull}
+        return super().visit_textclause(textclause, *more, **kw)
 
     def _render_values(self, element: Any, **kw: Any) -> str:
         return super()._render_values(element, **{**kw, "outrigger_values": True})
@@ -402,10 +426,10 @@ class Compiler(SQLiteCompiler):
             is_float = kind is Kind.DECIMAL and any(map(self.kinds.comes_from_float, expressions))
             if is_float and self.kinds.has_edition:
                 right = types.Numeric(asdecimal=False)
-            type_ = type_ if right is None else _in_place_of(type_, right)
+            type_ = type_ if right is None else in_place_of(type_, right)
         elif (
             type(type_) in _INTEGERS
-            and self._has_guards
+            and self.kinds.has_guards
             and any(guards.can_overflow(self.kinds, it) for it in expressions)
         ):
             type_ = guards.ComputedInteger()
@@ -415,71 +439,8 @@ class Compiler(SQLiteCompiler):
 
     @_in_its_own_order
     def visit_cast(self, cast: Any, **kw: Any) -> str:
-        found = self._converted(value := _typed(cast.clause, cast.type), cast.type)
-        type_ = self.kinds.stored_type(cast.type)
-        if self._has_guards and isinstance(type_, types.String):
-            found = Sql("CAST({} AS TEXT)", value) if found is None and type_.length else found
-            if isinstance(type_, types.Enum):
-                found = guards.member(found, type_)
-            elif type_.length:
-                found = Sql(f"substr({{}}, 1, {type_.length:d})", found)
+        found = self._casts.cast(_typed(cast.clause, cast.type), cast.type)
         return super().visit_cast(cast, **kw) if found is None else self.process(found, **kw)
-
-    def _converted(self, it: Any, type_: Any) -> Any:
-        """Returns None where the CAST of SQLite is right."""
-        source, target = self.kinds.of(it), self.kinds.of_type(type_)
-        if target in TEMPORAL:
-            return self._times.converted(it, target)
-        if source in TEMPORAL and target in (Kind.INTEGER, Kind.FLOAT, Kind.DECIMAL):
-            self.kinds.refuse(f"SQLite casts {name_of(source)} to its year. Write extract()")
-        if target in (Kind.INTEGER, Kind.FLOAT) and source is Kind.TEXT and self._has_guards:
-            return guards.number_of_text(it, target)
-        if target is Kind.DECIMAL and source is Kind.FLOAT and self._has_guards:
-            it = Sql(
-                "iif(({0}) IS NULL, NULL, printf('%.15g', {0}))", it
-            )  # The digits that are certain.
-        if target is Kind.DECIMAL:
-            return self._decimals.converted(it, type_)
-        if target is Kind.UUID and source is not Kind.UUID:
-            return Sql("lower(replace({}, '-', ''))", it)
-        if target is Kind.BOOLEAN and source is Kind.INTEGER:
-            return Sql("(({}) <> 0)", it)
-        if target is Kind.BOOLEAN and source in (Kind.TEXT, Kind.JSON):
-            self.kinds.refuse(
-                "SQLite casts the text 'true' to false. Compare the text, or write as_boolean()"
-            )
-        if target is Kind.JSON:  # CAST would make a number of it.
-            return it if source is Kind.JSON else Sql("json({})", it)
-        if target is Kind.INTEGER and source is not Kind.DECIMAL and Call(bare(it)).name == "avg":
-            return Sql("CAST(round({}) AS INTEGER)", it) if self.kinds.has_edition else None
-        if target is Kind.INTEGER and source is Kind.FLOAT and self.kinds.has_edition:
-            return Sql(_ROUNDED, guards.within_integers(it) if self._has_guards else it)
-        if target is Kind.INTEGER and source is Kind.DECIMAL and self.kinds.has_edition:
-            return Sql("CAST({} AS INTEGER)", decimal("decimal_round({}, 0)", it))
-        return self._as_text(it, source) if target is Kind.TEXT else None
-
-    def _as_text(self, it: Any, kind: Kind) -> Any:
-        has_scale = is_stored(it) or is_bind(it) or Call(bare(it)).name == "round"
-        has_scale |= (
-            isinstance(bare(it), elements.Cast)
-            and self.kinds.has_edition
-            and getattr(it.type, "scale", None) is not None
-        )
-        if kind is Kind.INTERVAL or kind is Kind.DECIMAL and not has_scale:
-            advice = "Write func.round(…, SCALE) first" if kind is Kind.DECIMAL else "Use Python"
-            self.kinds.refuse(f"this {name_of(kind)} has another text than in PostgreSQL. {advice}")
-        if not self.kinds.has_edition:
-            return None
-        if kind is Kind.FLOAT and self._has_guards:
-            self.kinds.refuse(FLOAT_AS_TEXT)
-        if kind in TIMES:
-            return self._times.as_text(it)
-        template = {
-            Kind.DECIMAL: "(CAST({} AS TEXT) COLLATE BINARY)",  # CAST keeps a column's collation.
-            Kind.UUID: f"({_WITH_DASHES})",
-            Kind.BOOLEAN: "CASE ({}) WHEN 1 THEN 'true' WHEN 0 THEN 'false' END",
-        }.get(kind)
-        return Sql(template, it) if template else None
 
     # What is stored gets the type of its column.
 
@@ -490,6 +451,8 @@ class Compiler(SQLiteCompiler):
             type_ = it.type if it._is_crud else self._stored_parameters.get(it.key)
             if type_ is not None and (convert := processor(self.kinds, type_, found.get(name))):
                 found[name] = convert
+            elif it.key in self.text_parameters and name not in found:
+                found[name] = uuids.marked
         return found
 
     def _needs_cast(self, it: Any, type_: Any) -> bool:
@@ -508,37 +471,17 @@ class Compiler(SQLiteCompiler):
                 self._stored_parameters[value.key] = type_
         elif (
             may_check
-            and not self._is_for_schema
-            and (checked := self._checked(value, type_)) is not None
+            and not self.kinds.is_for_schema
+            and (checked := self._casts.checked(value, type_)) is not None
         ):
             return checked
         if target is Kind.DECIMAL and self.kinds.has_edition:
             scale = self._decimals.scale(type_)
             fits = is_stored(it) and len(kinds) == 1 and self._decimals.scale(value.type) == scale
-            return it if fits or scale is None else self._converted(value, type_)
+            return it if fits or scale is None else self._casts.converted(value, type_)
         is_of_dates = Kind.DATE in kinds and len(kinds) == 2 and kinds <= DATED
         is_cast = self.kinds.has_edition and self.kinds.of(value) in _CAST_TO.get(target, ())
-        return self._converted(value, type_) if is_of_dates or is_cast else it
-
-    def _checked(self, it: Any, type_: Any) -> Any:
-        """For each program: no column gets what its model could not read, and no integer gets a fraction."""
-        source, stored = self.kinds.of(it), self.kinds.stored_type(type_)
-        if isinstance(stored, types.Enum):
-            is_copy = is_stored(it) and getattr(it.type, "enums", None) == stored.enums
-            return (
-                None
-                if is_copy or isinstance(it, elements.Cast) and self._has_guards
-                else guards.member(it, stored)
-            )
-        if self.kinds.of_type(type_) is not Kind.INTEGER:
-            return None
-        if guards.can_overflow(self.kinds, it):
-            return guards.without_overflow(it)
-        if source is Kind.FLOAT and not self.kinds.has_edition:
-            return Sql(_ROUNDED, it)
-        if source is Kind.DECIMAL and not self.kinds.has_edition:
-            return Sql("CAST(round(CAST({} AS REAL)) AS INTEGER)", it)
-        return None
+        return self._casts.converted(value, type_) if is_of_dates or is_cast else it
 
     def _stored_all(self, statement: Any, values: Any) -> Any:
         """`values` is a dict or a list of pairs. A key is a column, or the name of an attribute."""
@@ -604,6 +547,13 @@ class Compiler(SQLiteCompiler):
         pairs = [*row.items()] if isinstance(row, dict) else [*zip(statement.table.c, row)]
         return dict(self._stored_all(statement, pairs))
 
+    def _on_conflict_target(self, clause: Any, **kw: Any) -> str:
+        """SQLite looks for an index with the same text, and an index has no guards."""
+        had_guards, self.kinds.has_guards = self.kinds.has_guards, False
+        sql = super()._on_conflict_target(clause, **kw)
+        self.kinds.has_guards = had_guards
+        return sql
+
     def visit_on_conflict_do_update(self, on_conflict: Any, **kw: Any) -> str:
         values, copy = on_conflict.update_values_to_set, on_conflict._clone()
         if isinstance(values, list):  # SQLAlchemy 2.0 has plain values here.
@@ -633,15 +583,6 @@ def _type_of_column(statement: Any, key: Any) -> Any:
         entity = statement.table._annotations.get("parententity")
         key = getattr(entity, "c", {}).get(key, statement.table.c.get(key))
     return getattr(key, "type", None)
-
-
-def _in_place_of(type_: Any, right: Any) -> Any:
-    """The program's own type still gets each value, as it does from PostgreSQL."""
-    if not isinstance(type_, types.TypeDecorator) or isinstance(type_, types.Interval):
-        return right
-    copy, inner = type_.copy(), _in_place_of(type_.impl_instance, right)
-    vars(copy).update(impl=inner, impl_instance=inner, load_dialect_impl=lambda _: inner)
-    return copy
 
 
 def _as_element(it: Any) -> Any:

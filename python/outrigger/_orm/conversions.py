@@ -29,8 +29,8 @@ _KINDS = {
     "float": ".*(REAL|FLOA|DOUB).*",
 }
 _NUMBER = r"'^-?(0|[1-9][0-9]*)(\.[0-9]+)?$'"  # Zeros at the beginning would be lost.
-_DAY = "[0-9]{4}-[0-9]{2}-[0-9]{2}"
-_CLOCK = r"([01][0-9]|2[0-3]):[0-5][0-9](:[0-5][0-9](\.[0-9]{1,6})?)?"
+DAY = "[0-9]{4}-[0-9]{2}-[0-9]{2}"
+CLOCK = r"([01][0-9]|2[0-3]):[0-5][0-9](:[0-5][0-9](\.[0-9]{1,6})?)?"
 
 
 class Conversion(NamedTuple):
@@ -88,13 +88,13 @@ def convert(old: Column, new: Column) -> Conversion | None:
         return _from_inexact(it, _scale(old), new)
     if before in ("boolean", "integer", "float", "decimal"):
         return _from_number(it, old, new)
-    is_day = f"{it} REGEXP '^{_DAY}$'"
+    is_day = f"{it} REGEXP '^{DAY}$'"
     groups = [f"substr({it}, {at})" for at in ("1, 8", "9, 4", "13, 4", "17, 4", "21")]
     return {
         ("date", "datetime"): Conversion(f"{it} || ' 00:00:00.000000'", is_day),
         ("date", "text"): Conversion(it),
         ("datetime", "date"): Conversion(
-            f"substr({it}, 1, 10)", f"{it} REGEXP '^{_DAY}([ T][0:.]+Z?)?$'"
+            f"substr({it}, 1, 10)", f"{it} REGEXP '^{DAY}([ T][0:.]+Z?)?$'"
         ),
         ("uuid", "text"): Conversion(" || '-' || ".join(groups), f"length({it}) = 32"),
         ("json", "text"): Conversion(it, f"typeof({it}) <> 'real'"),
@@ -115,12 +115,12 @@ def _from_text(it: str, new: Column) -> Conversion | None:
             f"CAST({it} AS INTEGER)", f"CAST(CAST({it} AS INTEGER) AS TEXT) = {it}"
         ),
         "boolean": Conversion(_among(f"lower({it})", TRUE), _among(f"lower({it})", TRUE + FALSE)),
-        "date": Conversion(day, _both(f"{it} REGEXP '^{_DAY}$'", has_day)),
+        "date": Conversion(day, _both(f"{it} REGEXP '^{DAY}$'", has_day)),
         "datetime": Conversion(
             _padded(f"replace(rtrim({it}, 'Z'), 'T', ' ')", "0000-00-00 00:00:00.000000"),
-            _both(f"{it} REGEXP '^{_DAY}([ T]{_CLOCK}Z?)?$'", has_day),
+            _both(f"{it} REGEXP '^{DAY}([ T]{CLOCK}Z?)?$'", has_day),
         ),
-        "time": Conversion(_padded(it, "00:00:00.000000"), f"{it} REGEXP '^{_CLOCK}$'"),
+        "time": Conversion(_padded(it, "00:00:00.000000"), f"{it} REGEXP '^{CLOCK}$'"),
         "uuid": Conversion(digits, f"{digits} REGEXP '^[0-9a-f]{{32}}$'"),
         # A column of the type JSON would store a bare number as a float.
         "json": Conversion(

@@ -34,6 +34,7 @@ from .kinds import (
     with_sides,
 )
 
+MAX_DIGITS = 10_000
 _FUNCTIONS = {"+": "decimal_add", "-": "decimal_sub", "*": "decimal_mul", "/": "decimal_div"}
 # These functions take the text of a decimal as it is.
 _OF_TEXTS = re.compile(
@@ -50,24 +51,11 @@ class Numeric(types.Numeric[Any]):
     """
 
     def bind_processor(self, dialect: Any) -> Callable[[Any], Any]:
-        def write(value: Any) -> str | None:
-            if value is None:
-                return None
-            try:
-                number = Decimal(repr(value) if isinstance(value, float) else value)
-            except InvalidOperation:
-                raise dbapi.DataError(
-                    f"an amount has to be a number such as 12.50, and not {value[:40]!r}"
-                ) from None
-            if not number.is_finite() or abs(number.adjusted()) > 10_000:
-                raise dbapi.DataError(f"{number} is no finite number, or has too many digits")
-            return f"{_without_minus_zero(number):f}"
-
-        return write
+        return lambda value: None if value is None else f"{_without_minus_zero(_finite(value)):f}"
 
     def literal_processor(self, dialect: Any) -> Callable[[Any], Any]:
-        write = self.bind_processor(dialect)
-        return lambda value: f"'{write(value)}'"
+        """A zero keeps its sign, as in the defaults and the checks of existing tables."""
+        return lambda value: f"'{_finite(value):f}'"
 
     def result_processor(self, dialect: Any, coltype: object) -> Callable[[Any], Any]:
         scale = self.scale if self.decimal_return_scale is None else self.decimal_return_scale
@@ -82,6 +70,19 @@ class Numeric(types.Numeric[Any]):
             return Decimal(f"{number:.{scale}f}") if is_short else number
 
         return read
+
+
+def _finite(value: Any) -> Decimal:
+    try:
+        number = Decimal(repr(value) if isinstance(value, float) else value)
+    except InvalidOperation:
+        raise dbapi.DataError(
+            f"an amount has to be a number such as 12.50, and not {value[:40]!r}"
+        ) from None
+
+    if not number.is_finite() or abs(number.adjusted()) > MAX_DIGITS:
+        raise dbapi.DataError(f"{number} is no finite number, or has too many digits")
+    return number
 
 
 def _without_minus_zero(number: Decimal) -> Decimal:
@@ -155,8 +156,8 @@ class Decimals:
     def _as_number(self, it: Any) -> Any:
         """The node refuses to turn a decimal into a float unless the statement says so."""
         needs_cast = self._is_collated(it) and (self._kinds.has_edition or not is_stored(it))
-        # With the edition, the node keeps a cast to NUMERIC exact.
-        name = "REAL" if self._kinds.has_edition else "NUMERIC"
+        # With the edition, the node keeps a cast to NUMERIC exact, except in the schema.
+        name = "REAL" if self._kinds.has_guards else "NUMERIC"
         return Sql(f"CAST({{}} AS {name})", it) if needs_cast else it
 
     def comparison(self, it: Any) -> Any:

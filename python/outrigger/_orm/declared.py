@@ -7,7 +7,7 @@ import dataclasses
 import json
 import math
 import re
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterable, Iterator
 from typing import Any
 
 import sqlalchemy as sa
@@ -80,8 +80,27 @@ class Declared:
         start = f"INSERT INTO sqlite_sequence VALUES ({literal(table.name)}, {last})"
         return [table.sql(table.spelling), *([start] if last else [])]
 
-    def counter_notes(self) -> list[str]:
-        return [*filter(None, map(problem_of_counter, self.columns.values()))]
+    def counter_notes(self, new_columns: Iterable[str]) -> list[str]:
+        """With the edition, it refuses a new column that SQLite cannot count."""
+        problems = [*filter(None, (problem_of_counter(self.columns[key]) for key in new_columns))]
+        if problems and Kinds(self.dialect).has_edition:
+            raise TypeError(problems[0])
+        return problems
+
+    def lost_counters(self, old: Table, next_number: int) -> list[str]:
+        """Returns what the counters of existing columns do not do. `next_number` is that of the key."""
+        notes = []
+        for key, column in self.columns.items():
+            if key not in old.columns or counter_of(column) is None:
+                continue
+            if problem := problem_of_counter(column):
+                notes.append(problem)
+            elif (start := first_number(column)) > next_number:
+                notes.append(
+                    f"{old.name}.{column.name} exists, so it does not count from {start}. "
+                    f"For that, insert a row with the key {start - 1} in a migration"
+                )
+        return notes
 
     def python_default(self, key: str) -> Clause | None:
         """Returns a `DEFAULT` that gives the existing rows what Python would give a new row."""

@@ -288,6 +288,11 @@ class Table:
         return found.columns[0] if is_integer and not is_descending else None
 
     @property
+    def limited(self) -> set[str]:
+        """The columns that have a check for the limit of their type."""
+        return {it.owner for it in self.clauses if it.is_limit and it.owner}
+
+    @property
     def has_counter(self) -> bool:
         return any("AUTOINCREMENT" in it.details for it in self.clauses)
 

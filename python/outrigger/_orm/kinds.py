@@ -76,6 +76,8 @@ OF_TRUTHS = {"bool_or": "max", "bool_and": "min", "every": "min"}
 NOW = ("now", "current_timestamp")
 FRACTIONAL_FIELDS = ("second", "epoch")
 
+# In PostgreSQL, these functions give a float for integers, too.
+_OF_FLOATS = ("sqrt", "power", "pow", "exp", "ln", "log", "random")
 _DECIMAL_FUNCTIONS = {f"decimal_{it}" for it in ("add", "sub", "mul", "div", "round", "sum")}
 _OF_TYPES: list[tuple[Any, Kind]] = [
     (types.Float, Kind.FLOAT),
@@ -226,12 +228,24 @@ def with_sides(comparison: Any, left: Any, rights: list[Any]) -> Any:
     return copy
 
 
+def in_place_of(type_: Any, right: Any) -> Any:
+    """The program's own type still gets each value, as it does with PostgreSQL."""
+    if not isinstance(type_, types.TypeDecorator) or isinstance(type_, types.Interval):
+        return right
+    copy, inner = type_.copy(), in_place_of(type_.impl_instance, right)
+    vars(copy).update(impl=inner, impl_instance=inner, load_dialect_impl=lambda _: inner)
+    return copy
+
+
 class Kinds:
     """The kinds in the statements of one dialect."""
 
-    def __init__(self, dialect: Any) -> None:
-        self._dialect = dialect
+    def __init__(self, dialect: Any, is_for_schema: bool = False) -> None:
+        self.dialect = dialect
         self.has_edition = bool(dialect.edition)
+        # A check, an index or a computed column keeps the text that it has in existing tables.
+        self.is_for_schema = is_for_schema
+        self.has_guards = self.has_edition and not is_for_schema
         # Each gets the value of its parameter at each run, because SQLAlchemy compiles only once.
         self.checks: list[tuple[Any, Callable[[Any], None]]] = []
 
@@ -243,7 +257,7 @@ class Kinds:
     def stored_type(self, type_: Any) -> Any:
         type_ = getattr(type_, "_variant_mapping", {}).get("sqlite", type_)
         if isinstance(type_, types.TypeDecorator) and not isinstance(type_, types.Interval):
-            return self.stored_type(type_.load_dialect_impl(self._dialect))
+            return self.stored_type(type_.load_dialect_impl(self.dialect))
         return type_
 
     def of_type(self, type_: Any) -> Kind:
@@ -283,6 +297,16 @@ class Kinds:
         keeps_type = call.name in ("sum", *EXACT_WITH_EDITION)
         parts = call.arguments[:1] if keeps_type else operands(it) or choices(it)
         return any(map(self.comes_from_float, parts))
+
+    def has_float(self, it: Any) -> bool:
+        """Whether PostgreSQL computes it as a float, whatever its kind. Otherwise a fraction is a decimal there."""
+        kind, call = self.of(it), Call(it)
+        if kind in (Kind.FLOAT, Kind.DECIMAL):
+            return kind is Kind.FLOAT
+
+        keeps_type = call.name in ("sum", *EXACT_WITH_EDITION)
+        parts = call.arguments[:1] if keeps_type else operands(it) or choices(it)
+        return call.name in _OF_FLOATS or any(map(self.has_float, parts))
 
     def _of_arithmetic(self, declared: Kind, sign: str, kinds: list[Kind]) -> Kind:
         if TEMPORAL.intersection(kinds):

@@ -16,16 +16,28 @@ _COUNTING = (
 )
 
 
+def _type_in_postgresql(kinds: Kinds, type_: Any) -> Any:
+    """`with_variant(Integer, "sqlite")` is the usual way to a large key that SQLite counts."""
+    stored = kinds.stored_type(type_)
+    theirs = type_._variant_mapping.get("postgresql", type_)
+    return theirs if isinstance(theirs, stored._type_affinity) else stored
+
+
+def bits_of(kinds: Kinds, type_: Any) -> int:
+    """For a type of integers."""
+    theirs = _type_in_postgresql(kinds, type_)
+    return next(bits for base, bits in _BITS if isinstance(theirs, base))
+
+
 def limit_of(kinds: Kinds, model: sa.Column[Any], column: Column) -> Clause | None:
     """Returns the check that refuses what PostgreSQL's type refuses."""
-    type_, kind, it = kinds.stored_type(model.type), kinds.of(model), column.spelling
-    if model.computed is not None or isinstance(type_, sa.Enum):
+    type_, kind, it = _type_in_postgresql(kinds, model.type), kinds.of(model), column.spelling
+    is_enum = any(isinstance(one, sa.Enum) for one in (type_, kinds.stored_type(model.type)))
+    if model.computed is not None or is_enum:
         return None
 
     if kind is Kind.INTEGER:
-        # `with_variant(Integer, "sqlite")` is the usual way to a large key that SQLite counts.
-        widest = model.type if isinstance(model.type, sa.BigInteger) else type_
-        bits = next(bits for base, bits in _BITS if isinstance(widest, base))
+        bits = bits_of(kinds, model.type)
         size = (
             f" AND {it} BETWEEN {-(2 ** (bits - 1))} AND {2 ** (bits - 1) - 1}" if bits < 64 else ""
         )

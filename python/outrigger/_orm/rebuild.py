@@ -6,7 +6,7 @@ import dataclasses
 import re
 
 from .changes import Change
-from .conversions import convert, literal
+from .conversions import convert, kind_of, literal
 from .definitions import Table, names_in
 
 _STOPS = """\
@@ -134,12 +134,22 @@ def _stop_at_limits(migration: Migration, change: Change, values: dict[str, str]
     """The check itself would fail, too, but would not say which rows to correct."""
     kept = {it.value.exact for it in change.old.clauses if it.is_limit}
     for it in (it for it in change.new.clauses if it.is_limit):
-        column = change.new.columns[it.owner or ""]
-        # A value that is converted has a stop of its own, which has to come first.
-        if it.value.exact not in kept and values.get(column.spelling) == column.spelling:
-            condition = it.text.removeprefix("CHECK ")
-            reason = f"{change.place(it.owner or '')} has a value beyond the limit of its type"
-            migration.stop(reason, "Correct the rows that this statement finds", f"{change.old.spelling} WHERE NOT {condition}")
+        key = it.owner or ""
+        column = change.new.columns[key]
+        value = values.get(column.spelling)
+        if it.value.exact in kept or value is None:
+            continue
+
+        rows = change.old.spelling
+        if value != column.spelling:
+            is_decimal = kind_of(column) == "decimal"
+            typed = f"CAST({value} AS TEXT) COLLATE decimal" if is_decimal else value
+            rows = f"(SELECT {typed} AS {column.spelling} FROM {rows})"
+        migration.stop(
+            f"{change.place(key)} has a value beyond the limit of its type",
+            "Correct the rows that this statement finds",
+            f"{rows} WHERE NOT {it.text.removeprefix('CHECK ')}",
+        )
 
 
 def _value(migration: Migration, change: Change, key: str, rows: str) -> str:

@@ -1,27 +1,31 @@
 """Gives a value that a statement stores the type of its column, as PostgreSQL does, or refuses it.
 
-SQLite would store any value in any column. `Compiler.stored` does the same for expressions of SQL.
+SQLite would store any value in any column. `casts` does the same for expressions of SQL.
 """
 
 from __future__ import annotations
 
 import math
 import re
+import uuid
 from collections.abc import Callable
-from datetime import date, datetime
+from datetime import date, datetime, time, timedelta
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Any
 
 from sqlalchemy import types
 
 from .. import dbapi
-from .decimals import Decimals, rounding
-from .kinds import TIMES, Kind, Kinds
+from .decimals import MAX_DIGITS, Decimals, Numeric, rounding
+from .kinds import TIMES, Kind, Kinds, in_place_of
 
 Processor = Callable[[Any], Any]
 INTEGER = r"^\s*[-+]?[0-9]+\s*$"
 NUMBER = r"^\s*[-+]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?\s*$"
+_FLOAT = rf"(?i){NUMBER}|^\s*[-+]?inf(inity)?\s*$"
 _MAX_SHOWN = 40
+_COLLECTIONS = (bytes, bytearray, memoryview, list, tuple, set, frozenset, dict)
+_NO_NUMBERS = (str, date, time, timedelta, uuid.UUID, *_COLLECTIONS)
 
 
 def processor(kinds: Kinds, type_: Any, write: Processor | None) -> Processor | None:
@@ -32,6 +36,8 @@ def processor(kinds: Kinds, type_: Any, write: Processor | None) -> Processor | 
     def then(convert: Processor) -> Processor:
         return lambda value: None if (written := first(value)) is None else convert(written)
 
+    if type_._has_bind_expression and kind is not Kind.DECIMAL:  # The column gets another value.
+        return write
     if isinstance(stored, types.Enum):
         return then(lambda name: _member(name, stored))
     if kind is Kind.INTEGER:
@@ -40,7 +46,8 @@ def processor(kinds: Kinds, type_: Any, write: Processor | None) -> Processor | 
         return then(_float)
     if kind is Kind.DECIMAL:
         scale = Decimals(kinds).scale(type_)
-        exact = (lambda value: first(_amount(value))) if kinds.has_edition else first
+        own = in_place_of(type_._variant_mapping.get("sqlite", type_), _Amount())
+        exact = own.bind_processor(kinds.dialect) if kinds.has_edition else first
         return exact if scale is None else rounding(exact, scale)
     if kind is Kind.TEXT and kinds.has_edition:
         return then(lambda value: _text(value, stored.length))
@@ -68,32 +75,44 @@ def _integer(value: Any) -> Any:
         return int(value.to_integral_value(ROUND_HALF_UP))
     if isinstance(value, str) and re.match(INTEGER, value):
         return int(value)
-    if isinstance(value, (float, Decimal, str, bytes, list, tuple, dict, date)):
+    if isinstance(value, (float, Decimal, *_NO_NUMBERS)):
         raise _refusal(value, "integers")
     return value
 
 
 def _float(value: Any) -> Any:
-    if isinstance(value, (int, Decimal)) or isinstance(value, str) and re.match(NUMBER, value):
+    if isinstance(value, (int, Decimal)) or isinstance(value, str) and re.match(_FLOAT, value):
         return float(value)
-    if isinstance(value, (str, bytes, list, tuple, dict, date)):
+    if isinstance(value, _NO_NUMBERS):
         raise _refusal(value, "floats")
     return value
 
 
-def _amount(value: Any) -> Any:
-    """A float keeps the 15 digits that are certain."""
-    if isinstance(value, bool):
-        raise _refusal(value, "amounts")
-    return Decimal(f"{value:.15g}") if isinstance(value, float) else value
+class _Amount(Numeric):
+    """A float keeps the 15 digits that are certain. As a type, it comes after the program's `TypeDecorator`."""
+
+    def bind_processor(self, dialect: Any) -> Processor:
+        write = super().bind_processor(dialect)
+
+        def write_amount(value: Any) -> Any:
+            if isinstance(value, bool):
+                raise _refusal(value, "amounts")
+            return write(Decimal(f"{value:.15g}") if isinstance(value, float) else value)
+
+        return write_amount
 
 
 def _text(value: Any, length: int | None) -> Any:
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, float):
-        return repr(value).removesuffix(".0")
-    if isinstance(value, (bytes, list, tuple, dict)):
+        short = f"{value:.15g}"
+        return short if float(short) == value else repr(value).removesuffix(".0")
+    if isinstance(value, Decimal):
+        return f"{value:f}" if abs(value.adjusted()) <= MAX_DIGITS else str(value)
+    if isinstance(value, uuid.UUID):
+        return str(value)
+    if isinstance(value, _COLLECTIONS):
         raise _refusal(value, "texts")
     # Only spaces are cut off. For a longer text, the table has a check.
     is_padded = isinstance(value, str) and length is not None and not value[length:].strip(" ")
@@ -104,8 +123,8 @@ def _time(value: Any, kind: Kind) -> Any:
     if not isinstance(value, str):
         return value
     try:
-        time = datetime.fromisoformat(re.sub("Z$", "+00:00", value))
+        moment = datetime.fromisoformat(re.sub("Z$", "+00:00", value))
     except ValueError:
         raise _refusal(value, "dates" if kind is Kind.DATE else "times") from None
     # PostgreSQL passes over the offset of a text, unless the column has a zone.
-    return time if kind is Kind.ZONED else time.replace(tzinfo=None)
+    return moment if kind is Kind.ZONED else moment.replace(tzinfo=None)

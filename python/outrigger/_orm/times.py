@@ -18,6 +18,7 @@ from sqlalchemy.dialects import sqlite
 from sqlalchemy.sql import elements, operators
 
 from .. import dbapi
+from . import guards
 from .decimals import decimal
 from .kinds import (
     CHOICES,
@@ -101,8 +102,8 @@ def name_of(kind: Kind) -> str:
     return _NAMES.get(kind, kind.name.title())
 
 
-def _failure(problem: str, value: str) -> str:
-    """SQL has no function that raises an error. But this one does, unless the value is NULL."""
+def _released_failure(problem: str, value: str) -> str:
+    """Like `guards.failure`, in the text that existing indexes have. New SQL takes that function."""
     return f"json_extract('0', '{problem}: ' || {value})"
 
 
@@ -114,7 +115,7 @@ def _check_unit(unit: Any) -> None:
 def _from_microseconds(count: Any) -> Sql:
     since = f"({{0}} + {_SECONDS_BEFORE_1970}000000)"
     whole = f"datetime({since} / 1000000 - {_SECONDS_BEFORE_1970}, 'unixepoch')"
-    failure = _failure("a time is out of range", "{0}")
+    failure = _released_failure("a time is out of range", "{0}")
     return Sql(f"coalesce({whole} || printf('.%06d', {since} % 1000000), {failure})", count)
 
 
@@ -203,7 +204,7 @@ class Times:
             return value
         if self._kinds.of(it) not in (Kind.INTERVAL, *DATED):
             return value
-        failure = _failure("a time is out of range", "{0}")
+        failure = _released_failure("a time is out of range", "{0}")
         return Sql(
             f"coalesce(nullif(max(({{0}}) COLLATE BINARY, '0001'), '0001'), {failure})", value
         )
@@ -262,7 +263,7 @@ class Times:
         """The unit is a parameter, so a statement in SQLAlchemy's cache must serve each unit."""
         self._kinds.checks.append((unit, _check_unit))
         cases = " ".join(f"WHEN '{name}' THEN {length}" for name, length in _LENGTHS.items())
-        length = f"CASE lower({{0}}) {cases} ELSE {_failure(_OTHER_UNIT, '{0}')} END"
+        length = f"CASE lower({{0}}) {cases} ELSE {_released_failure(_OTHER_UNIT, '{0}')} END"
         start = (
             "CASE lower({0}) WHEN 'week' THEN date(substr({1}, 1, 10), '-6 days', 'weekday 1') "
             "WHEN 'quarter' THEN substr({1}, 1, 5) "
@@ -277,7 +278,8 @@ class Times:
         cases = " ".join(
             f"WHEN '{name}' THEN CAST({{{at}}} AS REAL)" for at, name in enumerate(fields, 1)
         )
-        other = _failure(f"here date_part knows {', '.join(fields)}, but not", "{0}")
+        problem = f"here date_part knows {', '.join(fields)}, but not "
+        other = guards.failure(problem, "{0}")
         moment = (
             elements.Cast(time, types.DateTime()) if self._kinds.of(time) is Kind.DATE else time
         )

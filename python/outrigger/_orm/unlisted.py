@@ -14,9 +14,6 @@ from .conversions import FALSE, TRUE
 from .kinds import SIGNS, TEMPORAL, TIMES, Kind, Kinds
 from .times import name_of
 
-FLOAT_AS_TEXT = (
-    "a float has another text than in PostgreSQL. Write cast(…, Numeric(20, SCALE)) first"
-)
 _DAY = r"\d{4}-\d\d-\d\d"
 _TIME = rf"{_DAY} \d\d:\d\d:\d\d(\.\d{{1,6}})?"
 _SPELLINGS = {Kind.DATE: _DAY, **dict.fromkeys([*TIMES, Kind.INTERVAL], _TIME)}
@@ -56,9 +53,7 @@ def check_operator(kinds: Kinds, it: Any) -> None:
 
 
 def check_texts(kinds: Kinds, parts: Iterable[Any]) -> None:
-    if Kind.FLOAT in (all_kinds := {*map(kinds.of, parts)}) and kinds.has_edition:
-        kinds.refuse(FLOAT_AS_TEXT)
-    if found := all_kinds & {Kind.UUID, Kind.BOOLEAN, Kind.INTERVAL, *TIMES}:
+    if found := {*map(kinds.of, parts)} & {Kind.UUID, Kind.BOOLEAN, Kind.INTERVAL, *TIMES}:
         name = name_of(max(found))
         kinds.refuse(f"this {name} has another text than in PostgreSQL. Write cast(…, String)")
 
