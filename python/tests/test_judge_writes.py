@@ -238,7 +238,7 @@ EXPRESSIONS = [
         for factor in (0.1 + 0.2, 1e30)
         for type_ in (sa.BigInteger, sa.Numeric)
     ),
-    *(sa.cast(value, sa.Integer) for value in FRACTIONS),
+    *(sa.cast(value, sa.Integer) for value in (*FRACTIONS, 2.5, Decimal("2.5"), "12")),
     *(
         sa.cast(text, type_)
         for text in (func.substr(C.code, 2), func.substr(C.note, 1, 2), func.trim(C.note))

@@ -439,7 +439,12 @@ class Compiler(SQLiteCompiler):
 
     @_in_its_own_order
     def visit_cast(self, cast: Any, **kw: Any) -> str:
-        found = self._casts.cast(_typed(cast.clause, cast.type), cast.type)
+        value = _typed(cast.clause, cast.type)
+        is_integer = {self.kinds.of(value), self.kinds.of_type(cast.type)} == {Kind.INTEGER}
+        if isinstance(value, elements.BindParameter) and is_integer and self.kinds.has_guards:
+            self._stored_parameters[value.key] = value.type  # It may be a float or a `Decimal`.
+
+        found = self._casts.cast(value, cast.type)
         return super().visit_cast(cast, **kw) if found is None else self.process(found, **kw)
 
     # What is stored gets the type of its column.

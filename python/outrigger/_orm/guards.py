@@ -25,6 +25,7 @@ _BEFORE_START = (
     "For the last 3 characters, start at greatest(length(…) - 2, 1)"
 )
 _OVERFLOW = "an integer must fit into 64 bits"
+_NO_INTEGER = "this text is no integer, and only a cast to Numeric would take a fraction"
 _BEYOND_INTEGERS = 2.0**63
 _FLOAT_AS_TEXT = (
     "this float has another text than in PostgreSQL. Write cast(…, Numeric(20, SCALE)) first"
@@ -147,7 +148,7 @@ def integer(kinds: Kinds, it: Any) -> Any:
     largest = "ltrim(CAST({0} AS INTEGER), '-')"
     is_cut = f"abs(CAST({{0}} AS REAL)) >= 9e18 AND ltrim(trim({{0}}), '+-0') <> {largest}"
     of_text = (
-        f"CASE WHEN {_lacks(pattern)} THEN {failure('this text is no integer', _SHOWN)} "
+        f"CASE WHEN {_lacks(pattern)} THEN {failure(_NO_INTEGER, _SHOWN)} "
         f"WHEN {is_cut} THEN {failure(_OVERFLOW)} ELSE CAST({{0}} AS INTEGER) END"
     )
     return Sql(

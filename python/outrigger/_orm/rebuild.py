@@ -6,7 +6,7 @@ import dataclasses
 import re
 
 from .changes import Change
-from .conversions import convert, kind_of, literal
+from .conversions import Conversion, convert, kind_of, literal
 from .definitions import Table, names_in
 
 _STOPS = """\
@@ -136,20 +136,26 @@ def _stop_at_limits(migration: Migration, change: Change, values: dict[str, str]
     for it in (it for it in change.new.clauses if it.is_limit):
         key = it.owner or ""
         column = change.new.columns[key]
-        value = values.get(column.spelling)
-        if it.value.exact in kept or value is None:
+        if it.value.exact in kept or key not in change.old.columns or column.spelling not in values:
             continue
 
-        rows = change.old.spelling
-        if value != column.spelling:
-            is_decimal = kind_of(column) == "decimal"
-            typed = f"CAST({value} AS TEXT) COLLATE decimal" if is_decimal else value
-            rows = f"(SELECT {typed} AS {column.spelling} FROM {rows})"
+        is_converted = values[column.spelling] != column.spelling and key in change.converted
+        rows = _converted_rows(change, key) if is_converted else change.old.spelling
         migration.stop(
             f"{change.place(key)} has a value beyond the limit of its type",
             "Correct the rows that this statement finds",
             f"{rows} WHERE NOT {it.text.removeprefix('CHECK ')}",
         )
+
+
+def _converted_rows(change: Change, key: str) -> str:
+    """Returns a subquery with the new values of a column. A value that does not fit has a stop of its own."""
+    old, new = change.old.columns[key], change.new.columns[key]
+    found = convert(old, new) or Conversion(old.spelling)
+
+    value = f"iif({found.fits}, {found.value}, NULL)" if found.fits else found.value
+    typed = f"CAST({value} AS TEXT) COLLATE decimal" if kind_of(new) == "decimal" else value
+    return f"(SELECT {typed} AS {new.spelling} FROM {change.old.spelling})"
 
 
 def _value(migration: Migration, change: Change, key: str, rows: str) -> str:
