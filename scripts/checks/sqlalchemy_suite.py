@@ -25,6 +25,7 @@ DIFFERENCES = {
     "foreign key mismatch": "foreign keys are on, and the tables of the test have an invalid one",
     "test_non_default_isolation_level": "each transaction is serializable",
     "test_native_lastrowid_autoinc": "the suite runs it only for drivers that it knows by name",
+    "test_distinct_on": "DISTINCT ON is refused, where SQLAlchemy only warns and leaves it out",
     "Unexpected success": "Numeric is exact, where the suite expects SQLite to lose digits",
     "numeric_38_digit_divisor": "a division is of floats, as with pysqlite, but its result is not rounded",
 }

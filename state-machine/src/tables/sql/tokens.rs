@@ -104,8 +104,19 @@ pub(crate) fn calls(sql: &str, functions: &[&str]) -> bool {
 
 /// A quick look for a word in lower case, in any case and any place.
 pub(crate) fn has_word(sql: &str, word: &str) -> bool {
-    let word = word.as_bytes();
-    sql.as_bytes()
-        .windows(word.len())
-        .any(|it| it[0] | 0x20 == word[0] && it.eq_ignore_ascii_case(word))
+    // Each statement is searched, so this skips all places that end with a letter that the word lacks.
+    let bit = |letter: u8| 1_u32 << (letter % 32);
+    let letters = word.bytes().fold(0, |letters, letter| letters | bit(letter));
+
+    let mut start = 0;
+    while let Some(place @ [.., last]) = sql.as_bytes().get(start..start + word.len()) {
+        if letters & bit(*last) == 0 {
+            start += word.len();
+        } else if place.eq_ignore_ascii_case(word.as_bytes()) {
+            return true;
+        } else {
+            start += 1;
+        }
+    }
+    false
 }
