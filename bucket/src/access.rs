@@ -11,9 +11,11 @@ use crate::error::Error;
 pub(crate) struct Access(BTreeMap<String, String>);
 
 const CREDENTIALS: [&str; 3] = ["access_key_id", "secret_access_key", "session_token"];
+const SHORTEST_SECRET: usize = 6;
 
 impl Access {
     /// With a `file`, only that has the credentials: those in the environment of a node belong to its program.
+    /// With its line `variables = ignored`, it alone has all other settings, too.
     pub(crate) fn find(file: Option<&Path>) -> Result<Self, Error> {
         let variables = env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
@@ -29,9 +31,11 @@ impl Access {
                     file.display()
                 ))
             };
-            return Some(Self::parse(&text, "default").or(of_variables))
-                .filter(Self::has_credentials)
-                .ok_or_else(lacks);
+            let mut all = Self::parse(&text, "default");
+            if all.get("variables") != Some("ignored") {
+                all = all.or(of_variables);
+            }
+            return Some(all).filter(Self::has_credentials).ok_or_else(lacks);
         }
         let (profile, mut all) =
             (of_variables.get("profile").unwrap_or("default").to_owned(), of_variables);
@@ -66,7 +70,7 @@ impl Access {
     }
 
     /// Takes the lines of a profile, and those before the first one. So a file of variables works, too.
-    fn parse(text: &str, profile: &str) -> Self {
+    pub(crate) fn parse(text: &str, profile: &str) -> Self {
         let mut is_wanted = true;
         Self::of(text.trim_start_matches('\u{feff}').lines().map(str::trim).filter_map(|line| {
             if let Some((section, _)) = line.strip_prefix('[').and_then(|it| it.split_once(']')) {
@@ -102,6 +106,16 @@ impl Access {
     pub(crate) fn word(&self, name: &'static str) -> Result<Option<&str>, Error> {
         let is_word = |it: &&str| it.bytes().all(|it| it.is_ascii_graphic());
         self.get(name).map(|it| Some(it).filter(is_word).ok_or(Error::Malformed(name))).transpose()
+    }
+
+    /// Returns a text of the server without the credentials, which it may quote.
+    pub(crate) fn redacted(&self, text: &str) -> String {
+        let secrets = CREDENTIALS.iter().filter_map(|name| self.get(name));
+        // A short one would be found in ordinary words.
+        let hide = |text: String, secret: &str| {
+            if secret.len() < SHORTEST_SECRET { text } else { text.replace(secret, "…") }
+        };
+        secrets.fold(text.to_owned(), hide)
     }
 
     pub(crate) fn endpoint(&self) -> Option<&str> {

@@ -3,10 +3,12 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::access::Access;
+
 /// Names the file with the keys.
 pub const KEY_VARIABLE: &str = "OUTRIGGER_ARCHIVE_KEY_FILE";
 
-/// Each text says what to do. None has a secret, and so none has the body of an answer, which can quote the request.
+/// Each text says what to do. None has a secret. An answer can quote the request, so only its code and its message are shown.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "the texts explain them")]
 pub enum Error {
@@ -55,12 +57,25 @@ pub enum Error {
     Missing,
     #[error("{0}")]
     Request(String),
+    /// The same request may work later.
+    #[error("{0}")]
+    Overloaded(String),
+    /// The same request may work later.
+    #[error("no usable answer from the bucket: {0}")]
+    NoAnswer(String),
+    /// A bucket with Object Lock says so of an upload without a checksum.
+    #[error("{0}")]
+    Invalid(String),
+    #[error(
+        "addressing_style must be path or virtual. With virtual, the endpoint must have a host name"
+    )]
+    Style,
     #[error(transparent)]
     Local(#[from] io::Error),
 }
 
 /// The codes of S3 that an operator can act on.
-const ADVICE: [(&str, &str); 8] = [
+const ADVICE: [(&str, &str); 7] = [
     ("NoSuchBucket", "the bucket does not exist. Create it, or check its name and the endpoint"),
     (
         "InvalidAccessKeyId",
@@ -80,33 +95,67 @@ const ADVICE: [(&str, &str); 8] = [
         "AuthorizationHeaderMalformed PermanentRedirect TemporaryRedirect IllegalLocationConstraintException InvalidRegionName",
         "the bucket is in another region. Name that in AWS_REGION, or as `region` in the file of the credentials",
     ),
-    ("SlowDown ServiceUnavailable InternalError", "the bucket is overloaded, or fails"),
 ];
 
-impl From<object_store::Error> for Error {
-    fn from(error: object_store::Error) -> Self {
+const OF_OVERLOAD: [&str; 4] =
+    ["SlowDown", "ServiceUnavailable", "InternalError", "RequestTimeout"];
+const OF_CHECKSUMS: [&str; 2] = ["InvalidRequest", "MissingContentMD5"];
+const MAX_MESSAGE_BYTES: usize = 300;
+const UNTRUSTED: &str = "the certificate of the bucket's server is self-signed, or is of an authority that this machine does not trust. \
+                         Name a file with it as ca_bundle in the file of the credentials, or in AWS_CA_BUNDLE";
+
+/// Returns the explanation of the server, with a colon before it.
+fn explanation(message: &str, access: &Access) -> String {
+    let message = access.redacted(message).replace(char::is_control, " ");
+    let words = message.split_whitespace().filter(|word| !word.contains("Signature="));
+    let message = words.collect::<Vec<_>>().join(" ");
+    format!(": {}", &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)])
+}
+
+impl Error {
+    pub(crate) fn of(error: &object_store::Error, access: &Access) -> Self {
         let text = error.to_string();
         let between = |start, end| Some(text.split_once(start)?.1.split_once(end)?.0);
         let code = between("<Code>", "</Code>")
             .filter(|it| it.len() < 64 && it.bytes().all(|it| it.is_ascii_alphanumeric()));
         let code =
             code.or(text.contains("redirect without LOCATION").then_some("PermanentRedirect"));
-        let advice = ADVICE.iter().find(|(codes, _)| codes.split(' ').any(|it| Some(it) == code));
-        Self::Request(match (advice, code, between("status code: ", ":")) {
-            (Some((_, advice)), Some(code), _) => format!("{advice} ({code})"),
-            (_, Some("NoSuchKey"), _) => return Self::Missing,
-            (_, Some(code), _) => format!("the bucket answers {code}"),
-            (_, None, Some(status)) => format!("the bucket answers {status}"),
-            (_, None, None) => {
-                let causes =
-                    std::iter::successors(Some(&error as &dyn std::error::Error), |it| it.source());
-                let cause = causes.last().map(ToString::to_string).unwrap_or_default();
-                format!(
-                    "no usable answer from the bucket: {}",
-                    cause.split(['<', '\n']).next().unwrap_or_default()
-                )
+        let Some(code) = code else {
+            return Self::without_code(error, between("status code: ", ":"));
+        };
+
+        let message = between("<Message>", "</Message>").map(|it| explanation(it, access));
+        let said = format!("{code}{}", message.unwrap_or_default());
+        match ADVICE.iter().find(|(codes, _)| codes.split(' ').any(|it| it == code)) {
+            Some((_, advice)) => Self::Request(format!("{advice} ({said})")),
+            None if code == "NoSuchKey" => Self::Missing,
+            None if OF_OVERLOAD.contains(&code) => {
+                Self::Overloaded(format!("the bucket is overloaded, or fails ({said})"))
             }
-        })
+            None if OF_CHECKSUMS.contains(&code) => {
+                Self::Invalid(format!("the bucket answers {said}"))
+            }
+            None => Self::Request(format!("the bucket answers {said}")),
+        }
+    }
+
+    fn without_code(error: &object_store::Error, status: Option<&str>) -> Self {
+        if let Some(status) = status {
+            let text = format!("the bucket answers {status}");
+            let is_overload = status.starts_with('5') || status.starts_with("429");
+            return if is_overload { Self::Overloaded(text) } else { Self::Request(text) };
+        }
+
+        let causes = std::iter::successors(Some(error as &dyn std::error::Error), |it| it.source());
+        let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+        let cause = cause.split(['<', '\n']).next().unwrap_or_default();
+        if ["CaUsedAsEndEntity", "UnknownIssuer"].iter().any(|word| cause.contains(word)) {
+            Self::Request(UNTRUSTED.to_owned())
+        } else if cause.contains("certificate") {
+            Self::Request(format!("no usable answer from the bucket: {cause}"))
+        } else {
+            Self::NoAnswer(cause.to_owned())
+        }
     }
 }
 
@@ -129,6 +178,10 @@ impl From<Error> for io::Error {
             | Error::OtherKey(_)
             | Error::Plain
             | Error::Newer
+            | Error::Style
+            | Error::Overloaded(_)
+            | Error::NoAnswer(_)
+            | Error::Invalid(_)
             | Error::Request(_) => io::ErrorKind::NotConnected,
         };
         Self::new(kind, error)

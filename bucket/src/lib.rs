@@ -5,20 +5,24 @@
 //! | `address` | `s3://bucket/prefix` |
 //! | `access` | the credentials, the region and the endpoint, from the variables and files of AWS |
 //! | `keys`, `sealing` | the file with the keys; the format of an encrypted file |
-//! | `resolver` | finds the addresses of a host |
-//! | `store` | lists, writes, reads and deletes |
+//! | `clients`, `resolver`, `trust` | the connections: their limits, the addresses of a host, its certificate |
+//! | `store`, `download` | lists, writes and deletes; reads |
 //! | `error` | what has failed, without any secret |
 
 mod access;
 mod address;
+mod clients;
+mod download;
 mod error;
 mod keys;
 mod resolver;
 mod sealing;
 mod store;
+mod trust;
 
 pub use self::address::Address;
+pub use self::download::Download;
 pub use self::error::{Error, KEY_VARIABLE};
 pub use self::keys::Keys;
 pub use self::sealing::{is_sealed, unseal};
-pub use self::store::{Bucket, Download, Secrets};
+pub use self::store::{Bucket, Secrets};

@@ -1,49 +1,25 @@
-//! Lists, writes, reads and deletes the files in a folder of a bucket.
+//! Lists, writes and deletes the files in a folder of a bucket.
 
 use std::io::{self, Read};
 use std::path::PathBuf;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 
-use bytes::{Buf, Bytes};
-use futures_util::stream::{self, BoxStream, StreamExt, TryStreamExt};
-use object_store::aws::{AmazonS3, AmazonS3Builder};
-use object_store::client::{HttpClient, HttpConnector};
-use object_store::{
-    ClientOptions, GetResult, MultipartUpload, ObjectStore, ObjectStoreExt, RetryConfig,
-};
-use reqwest::{Certificate, Url, redirect::Policy};
-use tokio::runtime::{Builder, Runtime};
-use tokio::task::JoinHandle;
+use bytes::Bytes;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use object_store::path::Path;
+use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt};
 
 use crate::access::Access;
-use crate::resolver::Resolver;
+use crate::clients::{Clients, PART_BYTES, PATIENCE, SILENCE, SLOWEST_BYTES_PER_S, runtime};
+use crate::download::Download;
 use crate::sealing::{seal, unseal};
 use crate::{address::Address, error::Error, keys::Keys};
 
-/// All parts but the last have one size, as R2 demands. S3 takes 10,000 parts of at least 5 MiB.
-const PART_BYTES: u64 = 8 << 20;
 const MAX_PARTS: u64 = 9000;
-/// A part that is slower than this is sent again.
-const SLOWEST_BYTES_PER_S: u64 = 64 << 10;
-/// Time for an answer to begin, or to go on.
-const SILENCE: Duration = Duration::from_secs(15);
-/// The library repeats a request for this long. Then the caller must hear of the trouble, and tries again by itself.
-const RETRY_TIME: Duration = Duration::from_secs(10);
-/// A large upload is worth more patience.
-const LONG_RETRY_TIME: Duration = Duration::from_mins(3);
-/// The library goes on with a download that breaks off, but counts this time from its beginning.
-const DOWNLOAD_TIME: Duration = Duration::from_hours(24);
 /// The library does not repeat a page of a list that breaks off.
 const PAGE_TRIES: u32 = 3;
-
-static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
-    Builder::new_multi_thread().worker_threads(1).thread_name("bucket").enable_all().build()
-});
-
-fn runtime() -> Result<&'static Runtime, Error> {
-    RUNTIME.as_ref().map_err(|error| io::Error::new(error.kind(), error.to_string()).into())
-}
+const MAX_NOTE_BYTES: u64 = 64 << 10;
 
 /// The files with the secrets. They are read at each use, so they can change while an archive is written.
 #[derive(Clone, Debug, Default)]
@@ -62,79 +38,22 @@ impl Secrets {
     }
 }
 
-#[derive(Debug)]
-struct Connector(reqwest::Client);
+/// The failed tries for one page of a list.
+struct PageTries {
+    count: u32,
+    since: Instant,
+}
 
-impl HttpConnector for Connector {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.0.clone()))
+impl PageTries {
+    fn new() -> Self {
+        Self { count: 0, since: Instant::now() }
     }
-}
 
-/// One client for each kind of request, because the library sets its limits for a whole client.
-struct Clients {
-    access: Access,
-    quick: AmazonS3,
-    reader: AmazonS3,
-    parts: AmazonS3,
-}
-
-impl Clients {
-    fn new(bucket: &str, access: Access) -> Result<Self, Error> {
-        // It fails only if this process has a provider already.
-        #[allow(deprecated, reason = "the alternative takes a minute to build")]
-        drop(rustls::crypto::ring::default_provider().install_default());
-        let region =
-            access.word("region")?.or(access.word("default_region")?).unwrap_or("us-east-1");
-        let mut builder = AmazonS3Builder::new()
-            .with_bucket_name(bucket)
-            .with_region(region)
-            .with_access_key_id(access.word("access_key_id")?.unwrap_or_default())
-            .with_secret_access_key(access.word("secret_access_key")?.unwrap_or_default());
-        if let Some(token) = access.word("session_token")? {
-            builder = builder.with_token(token);
-        }
-        let (mut is_http, mut authorities) = (false, Vec::new());
-        if let Some(endpoint) = access.endpoint() {
-            let is_plain = |it: &Url| {
-                ["http", "https"].contains(&it.scheme()) && !endpoint.contains(['@', '?', '#'])
-            };
-            let url = Url::parse(endpoint).ok().filter(is_plain).ok_or(Error::Endpoint)?;
-            (is_http, builder) = (url.scheme() == "http", builder.with_endpoint(url));
-        }
-        if let Some(file) = access.get("ca_bundle") {
-            let read = std::fs::read(file)
-                .and_then(|it| Certificate::from_pem_bundle(&it).map_err(io::Error::other));
-            authorities = read.map_err(|error| Error::File(file.into(), error))?;
-        }
-        let client = |silence, retry_timeout, max_retries| {
-            // A redirect would take the session token to any host.
-            let http = reqwest::Client::builder()
-                .redirect(Policy::none())
-                .dns_resolver(Resolver)
-                .connect_timeout(SILENCE)
-                .read_timeout(silence);
-            let http = if is_http {
-                http.tls_certs_only([])
-            } else {
-                http.tls_certs_merge(authorities.clone())
-            };
-            let http = Connector(http.http1_only().build().map_err(|_none| Error::NoAuthorities)?);
-            let retry = RetryConfig { max_retries, retry_timeout, ..RetryConfig::default() };
-            Ok::<_, Error>(
-                builder
-                    .clone()
-                    .with_allow_http(is_http)
-                    .with_http_connector(http)
-                    .with_retry(retry)
-                    .build()?,
-            )
-        };
-        // The time for an answer includes that of its request.
-        let of_part = SILENCE + Duration::from_secs(PART_BYTES / SLOWEST_BYTES_PER_S);
-        let (quick, reader) =
-            (client(SILENCE, RETRY_TIME, 5)?, client(SILENCE, DOWNLOAD_TIME, 10)?);
-        Ok(Self { quick, reader, parts: client(of_part, LONG_RETRY_TIME, 10)?, access })
+    /// Returns the error if there is no further try. The library has made pauses already.
+    fn note(&mut self, error: Error) -> Result<(), Error> {
+        self.count += 1;
+        let is_waiting = matches!(error, Error::Overloaded(_)) && self.since.elapsed() < PATIENCE;
+        if self.count < PAGE_TRIES || is_waiting { Ok(()) } else { Err(error) }
     }
 }
 
@@ -152,7 +71,8 @@ impl Bucket {
     /// # Errors
     /// A secret or a setting is missing, or unusable.
     pub fn open(address: Address, secrets: Secrets) -> Result<Self, Error> {
-        let clients = Clients::new(&address.bucket, Access::find(secrets.credentials.as_deref())?)?;
+        let clients =
+            Clients::new(&address.bucket, Access::find(secrets.credentials.as_deref())?, false)?;
         secrets.keys()?;
         Ok(Self { address, secrets, clients: Arc::new(Mutex::new(Arc::new(clients))) })
     }
@@ -171,12 +91,17 @@ impl Bucket {
     }
 
     fn clients(&self) -> Result<Arc<Clients>, Error> {
-        let (access, mut clients) = (
-            Access::find(self.secrets.credentials.as_deref())?,
-            self.clients.lock().unwrap_or_else(PoisonError::into_inner),
-        );
-        if clients.access != access {
-            *clients = Arc::new(Clients::new(&self.address.bucket, access)?);
+        self.clients_with(false)
+    }
+
+    /// Once the uploads have checksums, they keep them.
+    fn clients_with(&self, needs_checksums: bool) -> Result<Arc<Clients>, Error> {
+        let access = Access::find(self.secrets.credentials.as_deref())?;
+        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_checksums = needs_checksums || clients.has_checksums;
+
+        if clients.access != access || clients.has_checksums != has_checksums {
+            *clients = Arc::new(Clients::new(&self.address.bucket, access, has_checksums)?);
         }
         Ok(Arc::clone(&clients))
     }
@@ -186,10 +111,16 @@ impl Bucket {
     /// # Errors
     /// See [`Error`].
     pub fn folders_and_files(&self) -> Result<(Vec<String>, Vec<String>), Error> {
-        let (clients, runtime) = (self.clients()?, runtime()?);
-        let list = || runtime.block_on(clients.quick.list_with_delimiter(Some(&self.address.path)));
-        let found = (1..PAGE_TRIES).fold(list(), |found, _| found.or_else(|_| list()))?;
-        let name = |it: &object_store::path::Path| it.filename().map(str::to_owned);
+        let clients = self.clients()?;
+        let mut tries = PageTries::new();
+        let found = loop {
+            match clients.finish(clients.quick.list_with_delimiter(Some(&self.address.path))) {
+                Ok(found) => break found,
+                Err(error) => tries.note(error)?,
+            }
+        };
+
+        let name = |it: &Path| it.filename().map(str::to_owned);
         Ok((
             found.common_prefixes.iter().filter_map(name).collect(),
             found.objects.iter().filter_map(|it| name(&it.location)).collect(),
@@ -200,27 +131,42 @@ impl Bucket {
     ///
     /// # Errors
     /// See [`Error`].
-    pub fn each_file(&self, mut each: impl FnMut(&str)) -> Result<(), Error> {
-        let (clients, folder, runtime) = (self.clients()?, &self.address.path, runtime()?);
-        let (mut files, mut last, mut tries) =
-            (clients.quick.list(Some(folder)), folder.clone(), 1);
+    pub fn each_file(&self, each: impl FnMut(&str)) -> Result<(), Error> {
+        self.each_file_after(None, each)
+    }
+
+    /// The same for the names that come after this one in the alphabet.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub fn each_file_after(
+        &self,
+        name: Option<&str>,
+        mut each: impl FnMut(&str),
+    ) -> Result<(), Error> {
+        let clients = self.clients()?;
+        let folder = &self.address.path;
+        // SeaweedFS lists nothing after the name of the folder itself.
+        let list_after = |last: Option<&Path>| match last {
+            Some(last) => clients.quick.list_with_offset(Some(folder), last),
+            None => clients.quick.list(Some(folder)),
+        };
+
+        let mut last = name.map(|name| self.address.join(name)).transpose()?.map(|it| it.path);
+        let mut files = list_after(last.as_ref());
+        let mut tries = PageTries::new();
         loop {
-            match runtime.block_on(files.try_next()) {
+            match clients.finish(files.try_next()) {
                 Ok(None) => return Ok(()),
                 Ok(Some(file)) => {
-                    (last, tries) = (file.location, 1);
-                    last.filename()
-                        .filter(|_| last.parts().count() == folder.parts().count() + 1)
-                        .map(&mut each);
+                    let is_in_folder = file.location.parts().count() == folder.parts().count() + 1;
+                    file.location.filename().filter(|_| is_in_folder).map(&mut each);
+                    last = Some(file.location);
+                    tries = PageTries::new();
                 }
-                Err(error) if tries >= PAGE_TRIES => return Err(error.into()),
-                // SeaweedFS lists nothing after the name of the folder itself.
-                Err(_) if last == *folder => {
-                    (files, tries) = (clients.quick.list(Some(folder)), tries + 1);
-                }
-                Err(_) => {
-                    (files, tries) =
-                        (clients.quick.list_with_offset(Some(folder), &last), tries + 1);
+                Err(error) => {
+                    tries.note(error)?;
+                    files = list_after(last.as_ref());
                 }
             }
         }
@@ -231,38 +177,39 @@ impl Bucket {
     /// # Errors
     /// See [`Error`].
     pub fn put(&self, name: &str, plain: impl Read, bytes: u64) -> Result<(), Error> {
-        let (clients, path, runtime) = (self.clients()?, self.address.join(name)?.path, runtime()?);
-        let (mut stored, size) =
-            (seal(plain, name, &self.secrets.keys()?)?, PART_BYTES.max(bytes / MAX_PARTS));
+        let path = self.address.join(name)?.path;
+        let mut stored = seal(plain, name, &self.secrets.keys()?)?;
+        let size = PART_BYTES.max(bytes / MAX_PARTS);
         let mut next = || {
             let mut part = Vec::new();
-            (&mut stored).take(size).read_to_end(&mut part).map(|_| part)
+            (&mut stored).take(size).read_to_end(&mut part).map(|_| Bytes::from(part))
         };
-        let mut part = next()?;
-        if (part.len() as u64) < size {
-            let client = if part.len() as u64 <= 4 * SLOWEST_BYTES_PER_S {
-                &clients.quick
-            } else {
-                &clients.parts
-            };
-            return Ok(runtime.block_on(client.put(&path, part.into())).map(drop)?);
+
+        let first = next()?;
+        let is_whole = (first.len() as u64) < size;
+        let mut clients = self.clients()?;
+        let mut begun = begin_upload(&clients, &path, first.clone(), is_whole);
+        // A bucket with Object Lock needs a checksum, but other servers refuse one.
+        if matches!(begun, Err(Error::Invalid(_))) && !clients.has_checksums {
+            clients = self.clients_with(true)?;
+            begun = begin_upload(&clients, &path, first.clone(), is_whole);
         }
-        let mut upload: Box<dyn MultipartUpload> =
-            runtime.block_on(clients.parts.put_multipart(&path))?;
+        drop(first);
+        let Some(mut upload) = begun? else { return Ok(()) };
+
         let mut send = || {
             // One part is on its way while the next is read.
+            let mut part = next()?;
             while !part.is_empty() {
-                let sending = runtime.spawn(upload.put_part(std::mem::take(&mut part).into()));
+                let sending = runtime()?.spawn(upload.put_part(std::mem::take(&mut part).into()));
                 let read = next();
-                runtime.block_on(sending).map_err(io::Error::from)??;
+                let sent = runtime()?.block_on(sending).map_err(io::Error::from)?;
+                sent.map_err(|error| Error::of(&error, &clients.access))?;
                 part = read?;
             }
-            Ok(runtime.block_on(upload.complete()).map(drop)?)
+            clients.finish(upload.complete()).map(drop)
         };
-        // Otherwise its parts would cost money until a rule of the bucket removes them.
-        send().inspect_err(|_| {
-            drop(runtime.block_on(async { tokio::time::timeout(SILENCE, upload.abort()).await }));
-        })
+        send().inspect_err(|_| abort(&mut *upload))
     }
 
     /// Asks for a file, and does not wait.
@@ -270,9 +217,40 @@ impl Bucket {
     /// # Errors
     /// See [`Error`].
     pub fn get(&self, name: &str) -> Result<Download, Error> {
-        let (clients, path) = (self.clients()?, self.address.join(name)?.path);
-        let answer = runtime()?.spawn(async move { clients.reader.get(&path).await });
-        Ok(Download { answer, name: name.to_owned(), secrets: self.secrets.clone() })
+        Download::begin(self.clients()?, self.address.join(name)?.path, self.secrets.clone())
+    }
+
+    /// Returns the content of a small file, if there is one. Unlike a download, it gives up soon.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub fn read_note(&self, name: &str) -> Result<Option<Vec<u8>>, Error> {
+        let clients = self.clients()?;
+        let answer = match clients.finish(clients.quick.get(&self.address.join(name)?.path)) {
+            Err(Error::Missing) => return Ok(None),
+            answer => answer?,
+        };
+        if answer.meta.size > MAX_NOTE_BYTES {
+            return Err(Error::Changed);
+        }
+
+        let stored = io::Cursor::new(clients.finish(answer.bytes())?);
+        let mut content = Vec::new();
+        unseal(stored, (name, false), || self.secrets.keys())?.read_to_end(&mut content)?;
+        Ok(Some(content))
+    }
+
+    /// Asks only for the head of a file.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub fn has(&self, name: &str) -> Result<bool, Error> {
+        let clients = self.clients()?;
+        match runtime()?.block_on(clients.quick.head(&self.address.join(name)?.path)) {
+            Ok(_) => Ok(true),
+            Err(object_store::Error::NotFound { .. }) => Ok(false),
+            Err(error) => Err(Error::of(&error, &clients.access)),
+        }
     }
 
     /// Takes a thousand files with one request.
@@ -284,44 +262,33 @@ impl Bucket {
             .into_iter()
             .map(|name| Ok(Ok(self.address.join(&name)?.path)))
             .collect::<Result<Vec<_>, Error>>()?;
-        let deleted = self.clients()?.quick.delete_stream(stream::iter(paths).boxed());
-        Ok(runtime()?.block_on(deleted.try_for_each(async |_| Ok(())))?)
+        let clients = self.clients()?;
+        let deleted = clients.quick.delete_stream(stream::iter(paths).boxed());
+        clients.finish(deleted.try_for_each(async |_| Ok(())))
     }
 }
 
-/// A file that was asked for. Its bytes wait in the network until they are read.
-pub struct Download {
-    answer: JoinHandle<object_store::Result<GetResult>>,
-    name: String,
-    secrets: Secrets,
-}
-
-impl Download {
-    /// Returns its content. The library goes on where an answer breaks off.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub fn open(self) -> Result<Box<dyn Read + Send>, Error> {
-        let answer = runtime()?.block_on(self.answer).map_err(io::Error::from)??;
-        let body = Body { pieces: answer.into_stream().fuse().boxed(), piece: Bytes::new() };
-        unseal(body, (&self.name, false), || self.secrets.keys())
+/// Sends the first part of a file. Returns the upload for its other parts, unless it `is_whole`.
+fn begin_upload(
+    clients: &Clients,
+    path: &Path,
+    first: Bytes,
+    is_whole: bool,
+) -> Result<Option<Box<dyn MultipartUpload>>, Error> {
+    if is_whole {
+        let is_small = first.len() as u64 <= 4 * SLOWEST_BYTES_PER_S;
+        let client = if is_small { &clients.quick } else { &clients.parts };
+        return clients.finish(client.put(path, first.into())).map(|_| None);
     }
+
+    let mut upload = clients.finish(clients.parts.put_multipart(path))?;
+    clients.finish(upload.put_part(first.into())).inspect_err(|_| abort(&mut *upload))?;
+    Ok(Some(upload))
 }
 
-struct Body {
-    pieces: BoxStream<'static, object_store::Result<Bytes>>,
-    piece: Bytes,
-}
-
-impl Read for Body {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.piece.is_empty() {
-            let Some(piece) = runtime()?.block_on(self.pieces.try_next()).map_err(Error::from)?
-            else {
-                return Ok(0);
-            };
-            self.piece = piece;
-        }
-        (&mut self.piece).reader().read(buffer)
+/// Otherwise its parts would cost money until a rule of the bucket removes them.
+fn abort(upload: &mut dyn MultipartUpload) {
+    if let Ok(runtime) = runtime() {
+        drop(runtime.block_on(async { tokio::time::timeout(SILENCE, upload.abort()).await }));
     }
 }

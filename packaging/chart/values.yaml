@@ -53,6 +53,7 @@ archive:
 restore:
   from: ""           # s3://BUCKET/PREFIX, or its archive.name
   until: ""          # an entry or a time; by default, its end
+  replaces: ""       # with a bucket: the id of the old cluster, which then stops if it comes back. Not for a test
 
 # For the Prometheus Operator: a PodMonitor, and the alert rules.
 prometheus:

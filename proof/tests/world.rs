@@ -117,6 +117,14 @@ fn slow_simulated_cluster_obeys_pauses_and_rollbacks() {
     }
 }
 
+#[test]
+fn slow_simulated_cluster_stops_behind_its_fence() {
+    let report = run(2, &Plan::of(2, 20).with(Feature::Fence), false).unwrap();
+    for what in Feature::Fence.counters() {
+        assert!(report.coverage.seen.contains_key(what), "{}", report.coverage);
+    }
+}
+
 /// The simulator has found this: a version kept killing its program, and each death moved the leadership.
 /// So no leader led for long enough to see that a voter was dead, and the switch to the fix waited for that voter.
 #[test]

@@ -16,7 +16,7 @@
 //! | 11 | for tables: the edits of operators, which are scripts of SQL, imports and purges |
 //! | 12 | for tables: workflows, the edits for workflows and timers, and effects whose id follows from their cause |
 //! | 13 | for tables: editions, steps of 256 KiB, pauses, rollbacks, keys of effects, and corrected rules for workflows, values and SQL |
-//! | 14 | for tables: the functions of SQL that make ordinary arithmetic on amounts exact |
+//! | 14 | for tables: the functions of SQL that make ordinary arithmetic on amounts exact. The entries for the fence and for commits, and format 10 of the session table |
 
 use serde::{Deserialize, Serialize};
 

@@ -5,22 +5,19 @@ import json
 import os
 import re
 import shutil
-import signal
+import ssl
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 from collections.abc import Iterator
+from http.server import ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
 
 import pytest
 from support import s3_server
-from support.cluster import harness
-from support.s3_server import KEY_ID, SECRET, Server
-
-from outrigger import AppClient
+from support.archived_site import PROGRAM, VALUE, Site, family, read_of
+from support.s3_server import SECRET, Server
 
 pytestmark = [
     pytest.mark.first_python,
@@ -35,23 +32,6 @@ MIB = int(os.environ.get("BUCKET_MIB", "12"))
 LOST_S = float(os.environ.get("BUCKET_LOST_S", "60"))
 OUTAGE_S = float(os.environ.get("BUCKET_OUTAGE_S", "0"))
 MOST_MB = 200
-VALUE = "a-value-of-a-row"
-PROGRAM = f"""
-from outrigger import App, Transaction
-
-app = App("notes", migrations={{"1": "CREATE TABLE notes (number INTEGER PRIMARY KEY, entry INTEGER, text TEXT); CREATE TABLE ballast (bytes BLOB)"}}, edition=2027)
-
-@app.command
-def note(tx: Transaction, number: int) -> None:
-    tx.sql("INSERT INTO notes VALUES (?, ?, '{VALUE}')", number, tx.index)
-
-@app.command
-def fill(tx: Transaction) -> None:
-    numbers = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 4096)"
-    tx.sql(numbers + " INSERT INTO ballast SELECT randomblob(1024) FROM n")
-
-app.run()
-"""
 
 
 @pytest.fixture(scope="module")
@@ -60,179 +40,10 @@ def s3(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
         yield server
 
 
-def read_of(pid: int, name: str) -> str:
-    """Returns nothing for a process that has ended."""
-    with contextlib.suppress(OSError):
-        return Path(f"/proc/{pid}/{name}").read_text()
-    return ""
-
-
-def family(pid: int) -> list[int]:
-    children = subprocess.run(["pgrep", "-P", str(pid)], capture_output=True, check=False).stdout
-    return [pid, *(it for child in children.split() for it in family(int(child)))]
-
-
-class Site:
-    """The nodes of one service, and its prefix."""
-
-    def __init__(self, stack: contextlib.ExitStack, s3: Server, prefix: str) -> None:
-        # The paths of sockets are short.
-        self.folder, self.base = (
-            Path(stack.enter_context(tempfile.TemporaryDirectory())),
-            harness.reserve_ports(stack),
-        )
-        self.stack, self.url, self.nodes = (
-            stack,
-            f"s3://backups/{prefix}",
-            dict[int, subprocess.Popen[bytes]](),
-        )
-        self.acknowledged: list[float] = []
-        self.patience_s = 180
-        (self.folder / "app.py").write_text(PROGRAM)
-        (self.folder / "credentials").write_text(
-            f"[default]\r\naws_access_key_id = {KEY_ID}\r\naws_secret_access_key = {SECRET}\r\nendpoint_url = {s3.endpoint}\r\n"
-        )
-        self.plain = {
-            name: value for name, value in os.environ.items() if not name.startswith("AWS_")
-        } | {"HOME": str(self.folder)}
-        self.variables = {
-            "AWS_ACCESS_KEY_ID": KEY_ID,
-            "AWS_SECRET_ACCESS_KEY": SECRET,
-            "AWS_ENDPOINT_URL": s3.endpoint,
-            "OUTRIGGER_ARCHIVE_KEY_FILE": "key",
-        }
-        assert "away from the machines" in self.run("new-key", "--archive", "key")
-
-    def run(self, *words: str, code: int | None = 0, **variables: str) -> str:
-        done = subprocess.run(
-            ["outrigger", *words],
-            cwd=self.folder,
-            env=self.plain | self.variables | variables,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        assert code in (None, done.returncode) and SECRET not in done.stdout + done.stderr, (
-            done.stdout + done.stderr
-        )
-        return done.stdout + done.stderr
-
-    def ask(self, *words: str, node: int = 0) -> str:
-        return self.run(f"--data=node{node}", *words, code=None)
-
-    def command(self, node: int, *flags: str) -> list[str]:
-        return [
-            "node",
-            f"node{node}",
-            f"--port-base={self.base + 10 * node}",
-            f"--name=node{node}",
-            f"--archive={self.url}",
-            "--archive-key-file=key",
-            "--archive-credentials=credentials",
-            *flags,
-            "--",
-            sys.executable,
-            "app.py",
-        ]
-
-    def start(self, node: int, *flags: str) -> None:
-        with (self.folder / f"log{node}").open("a") as log:
-            process = subprocess.Popen(
-                ["outrigger", *self.command(node, *flags)],
-                cwd=self.folder,
-                env=self.plain,
-                stdout=log,
-                stderr=log,
-            )
-        self.nodes[node] = self.stack.enter_context(process)
-        self.stack.callback(process.terminate)
-        self.shows(
-            lambda: (
-                process.poll() is not None or self.ask("health", node=node).startswith("healthy")
-            )
-        )
-        assert process.poll() is None, self.log(node)
-
-    def log(self, node: int = 0) -> str:
-        return (self.folder / f"log{node}").read_text()
-
-    def shows(self, holds: Any) -> None:
-        deadline = time.monotonic() + self.patience_s
-        while not holds():
-            assert time.monotonic() < deadline, [
-                self.ask("status"),
-                *(self.log(it)[-3000:] for it in self.nodes),
-            ]
-            time.sleep(0.1)
-
-    def kill(self, node: int) -> None:
-        """As a loss of power does: no process of the node can finish anything."""
-        processes = family(self.nodes[node].pid)
-        for sent in signal.SIGSTOP, signal.SIGKILL:
-            for pid in processes:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, sent)
-        self.nodes[node].wait()
-        names = f"{self.folder}/node{node} |--data-dir node{node} .*--port-base {self.base + 10 * node} "
-        self.shows(
-            lambda: (
-                subprocess.run(
-                    ["pgrep", "-f", "--", names], capture_output=True, check=False
-                ).returncode
-                and not any(read_of(pid, "cmdline") for pid in processes)
-            )
-        )
-
-    @contextlib.contextmanager
-    def load(self, *, ends_badly: bool = False) -> Iterator[None]:
-        """Each write must succeed, unless the only node is ended meanwhile."""
-        ended, failures = threading.Event(), list[Exception]()
-
-        def write() -> None:
-            with contextlib.closing(
-                AppClient(
-                    ",".join(f"127.0.0.1:{self.base + 10 * it + 3}" for it in range(3)),
-                    3 if ends_badly else 120,
-                )
-            ) as client:
-                while not ended.wait(0.02) and (ends_badly or not failures):
-                    try:
-                        client._exchange(
-                            False,
-                            f'note {{"number": {len(self.acknowledged)}}}',
-                            {"Idempotency-Key": f"{len(self.acknowledged)}"},
-                        )
-                        self.acknowledged.append(time.time())
-                    except Exception as error:  # noqa: BLE001
-                        failures.append(error)
-
-        (writer := threading.Thread(target=write)).start()
-        try:
-            yield
-        finally:
-            ended.set()
-            writer.join()
-        assert ends_badly or not failures
-
-    def await_writes(self, count: int = 20) -> None:
-        wanted = len(self.acknowledged) + count
-        self.shows(lambda: len(self.acknowledged) >= wanted)
-
-    def rows(self, *place: str, select: str = "SELECT number, entry FROM notes") -> list[list[int]]:
-        return list(
-            json.loads(
-                next(
-                    it
-                    for it in self.run(*place, "sql", "--output=json", select).splitlines()
-                    if it[0] == "{"
-                )
-            )["rows"]
-        )
-
-
 @pytest.fixture
 def site(s3: Server, request: pytest.FixtureRequest) -> Iterator[Site]:
     s3.fault = lambda *_: None
+    s3.needs_checksums = False
     with contextlib.ExitStack() as stack:
         yield (site := Site(stack, s3, request.node.name[5:20]))
         # pytest shows it after a failure.
@@ -246,6 +57,27 @@ def site(s3: Server, request: pytest.FixtureRequest) -> Iterator[Site]:
                 sep="\n",
                 file=sys.stderr,
             )
+
+
+@contextlib.contextmanager
+def self_signed(s3: Server, folder: Path) -> Iterator[str]:
+    """Serves the bucket with the certificate `store.pem`, which is its own authority."""
+    make = """openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=store
+        -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:TRUE -keyout store.key -out store.pem"""
+    subprocess.run(make.split(), cwd=folder, capture_output=True, check=True)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(folder / "store.pem", folder / "store.key")
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), s3.proxy.RequestHandlerClass) as front:
+        front.handle_error = s3.proxy.handle_error
+        front.socket = tls.wrap_socket(
+            front.socket, server_side=True, do_handshake_on_connect=False
+        )
+        threading.Thread(target=front.serve_forever, daemon=True).start()
+        try:
+            yield f"https://127.0.0.1:{front.server_port}"
+        finally:
+            front.shutdown()
 
 
 def test_lost_machine_comes_back_and_grows_to_three(site: Site, s3: Server) -> None:
@@ -390,6 +222,7 @@ def test_large_data_goes_up_and_comes_back_in_little_memory(site: Site, s3: Serv
     threading.Thread(target=watch, daemon=True).start()
     site.stack.callback(ended.set)
     site.patience_s += MIB
+    s3.needs_checksums = True
     site.start(0)
     for _ in range(MIB // 4):
         site.run("--data=node0", "--timeout-ms=120000", "submit", "fill")
@@ -405,6 +238,11 @@ def test_large_data_goes_up_and_comes_back_in_little_memory(site: Site, s3: Serv
     site.nodes[0].terminate()
     site.nodes[0].wait()
     shutil.rmtree(site.folder / "node0")
+    # Each answer brings half of the rest, and that more often than the library would try.
+    breaks = iter(["half"] * 15)
+    s3.fault = lambda method, path: (
+        next(breaks, None) if method == "GET" and ".backup" in path else None
+    )
     site.start(0, "--load", site.url)
     assert site.rows(*select, select=digest) == rows and rows[0][0] == MIB // 4 * 4096
     print(f"{MIB} MiB; the most MB of each process: {peaks}")
@@ -444,11 +282,19 @@ def test_each_mistake_and_each_bad_file_is_named(site: Site, s3: Server) -> None
     for fault, cause in [
         ("RequestTimeTooSkewed", "clock"),
         ("AuthorizationHeaderMalformed", "another region"),
+        ("InvalidStorageClass", "InvalidStorageClass: Not for …."),
         ("down", "no usable answer"),
     ]:
         s3.fault = lambda *_, fault=fault: fault
         assert cause in refusal()
     s3.fault = lambda *_: None
+    with self_signed(s3, site.folder) as endpoint:
+        assert "self-signed" in refusal(AWS_ENDPOINT_URL=endpoint)
+        site.run(
+            "unpack", site.url, "trusted", AWS_ENDPOINT_URL=endpoint, AWS_CA_BUNDLE="store.pem"
+        )
+        by_name = endpoint.replace("127.0.0.1", "localhost")
+        assert "not valid for name" in refusal(AWS_ENDPOINT_URL=by_name, AWS_CA_BUNDLE="store.pem")
     files = s3.files(site.url.removeprefix("s3://"))
     backup, entries = (max(it for it in files if kind in it) for kind in (".backup", ".entries"))
     good = s3.read(backup)

@@ -4,18 +4,19 @@ use std::collections::VecDeque;
 use std::path::Path;
 
 use bytes::Bytes;
+use protocol::internal::lineage::Change;
 use protocol::machine::versions::Version;
 
-use crate::archive::Link;
 pub use crate::archive::results::{WithResults, outcomes_after};
 pub use crate::archive::runs::Runs;
-use crate::command::Command;
+use crate::archive::{Catalogue, Link, Name};
 pub use crate::command::result_entry::{Joiner, ResultPart};
+use crate::command::{Command, Tagged};
 use crate::membership::identity::{self, IdentityError};
 pub use crate::offline::read_only::ReadOnlyDisk;
 pub use crate::pipeline::digest_commits::events::{Detail, LinkCall, LinkEvent};
 use crate::pipeline::digest_commits::{CommitsEvent, DigestCommits};
-use crate::pipeline::digest_entries::{DigestEntries, EntriesActions};
+use crate::pipeline::digest_entries::{Content, DigestEntries, EntriesActions, Signed};
 pub use crate::process::drain::ARCHIVER_VARIABLE;
 
 /// Runs the second stage as a node does. Also returns the calls for the link.
@@ -44,6 +45,23 @@ pub fn rollback_body(bad: Version, target: Version) -> Bytes {
 /// Returns the version that a switch takes back, if it is a rollback.
 pub fn rolled_back(switch: &Command) -> Option<Version> {
     switch.rolled_back()
+}
+
+/// Returns the entry for this change, for which nobody waits.
+pub fn lineage_entry(change: Change, timeout_ticks: u64) -> Signed {
+    let (reply, _) = tokio::sync::oneshot::channel();
+    let entry = Box::new(Tagged::Lineage(change));
+    Signed { caller: None, content: Content::Tagged(entry, timeout_ticks, reply) }
+}
+
+/// Returns the backups of an archive, in the order of their entries.
+pub fn backups_in(files: &Catalogue) -> Vec<Name> {
+    files.backups().copied().collect()
+}
+
+/// Removes and returns the files that no moment from this backup on needs.
+pub fn take_before(files: &mut Catalogue, backup: Name) -> Vec<Name> {
+    files.take_before(Some((backup.point().index, backup.point().time_ms)))
 }
 
 /// Sets whether a link belongs to the archiver that the node has started.

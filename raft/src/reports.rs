@@ -52,6 +52,8 @@ pub(crate) struct Reports {
     pub(crate) backups: watch::Sender<Schedules>,
     /// The first entry that the archiver of this node has not fetched. 0 before it has asked.
     pub(crate) archiver_lacks: AtomicU64,
+    /// What the supervisor has said about this machine.
+    pub(crate) host_warning: watch::Sender<Option<String>>,
     pub(crate) room: watch::Sender<RoomReport>,
     pub(crate) history: watch::Sender<HistoryReport>,
     /// The result of the last count, and the wish for another one.

@@ -256,6 +256,7 @@ long_deploy_typescript() { deploy typescript; }
 long_deploy_manual() { deploy manual; }
 long_deploy_changes() { deploy changes; }
 long_deploy_restore() { deploy restore; }
+long_deploy_history() { deploy history; }
 long_deploy_kills() { deploy kills; }
 long_deploy_refusals() { deploy refusals; }
 

@@ -6,6 +6,7 @@ units       the two units of the Debian package: an executable program and one w
 typescript  the same for TypeScript, with a library from a directory. Needs Node.js 22.18 in NEW_NODE
 changes     under load: code, a migration, libraries, a secret, Outrigger itself, one host to three, a replaced host, a new key
 restore     all hosts are destroyed, and the shop comes back from its bucket. Needs weed
+history     old hosts come back after a restore, and so do an old commit and an old secret; a host changes. Needs weed
 kills       deployments are killed at drawn moments, and a second run finishes each
 refusals    bad hosts and bad input, each of which must change nothing
 manual      each block of the operator's pages of the manual, from deploy.md to restore.md, on one host. Needs weed
@@ -26,6 +27,7 @@ from pathlib import Path
 from harness.deployed_shop import SECRET, Shop, bucket, library
 from harness.hosts import DEBIAN, Host, Network, prepare_engine
 from harness.manual import follow_pages
+from harness.one_history import one_history
 from harness.project import Project
 from harness.run import Run, begin, count, fail, skip, until
 from harness.units import units
@@ -257,6 +259,12 @@ def restore(run: Run, network: Network) -> None:
     return None
 
 
+def history(run: Run, network: Network) -> None:
+    if not shutil.which("weed"):
+        return skip("deploy --replaces, which needs weed")
+    return one_history(run, network)
+
+
 def kills(run: Run, network: Network) -> None:
     def interrupt(shop: Shop, what: str, most_s: float, *flags: str) -> None:
         process, after_s = shop.start("deploy", *flags), random.uniform(0, most_s)
@@ -373,7 +381,8 @@ def manual(run: Run, network: Network) -> None:
 
 
 PARTS = {
-    it.__name__: it for it in (short, units, typescript, changes, restore, kills, refusals, manual)
+    it.__name__: it
+    for it in (short, units, typescript, changes, restore, history, kills, refusals, manual)
 }
 
 

@@ -65,15 +65,22 @@ const toReason = (text) => Buffer.from(text.slice(0, 1 << 16)).toString();
  * @returns {Refused}
  */
 function refusal(reason, own) {
-  if (/^(no room for writes|paused): /.test(reason)) return new Unavailable(reason);
+  if (/^(no room for writes|paused|replaced): /.test(reason)) return new Unavailable(reason);
   const { error: name, detail, attributes } = objectIn(reason);
   if (typeof name !== 'string' || typeof detail !== 'string')
     return new (reason.startsWith('not applied: ') ? CommandFailed : Refused)(reason);
   return refusalOfKind(name, detail, own, objectIn(attributes ?? '{}'));
 }
 
-/** Returns the attributes that a class of refusals sends to clients. @param {any} kind @returns {string[]} */
-const namesForClients = (kind) => (Array.isArray(kind.forClients) ? kind.forClients : []);
+/**
+ * Returns the attributes that a class of refusals, or one of its base classes, sends to clients.
+ * @param {any} kind
+ * @returns {string[]}
+ */
+function namesForClients(kind) {
+  if (!Array.isArray(kind?.forClients)) return [];
+  return [...new Set([...namesForClients(Object.getPrototypeOf(kind)), ...kind.forClients])];
+}
 
 /**
  * @param {string} name @param {string} detail @param {readonly Function[]} own

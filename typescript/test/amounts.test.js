@@ -8,8 +8,12 @@ const TABLES = `CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance TEXT COLL
   INSERT INTO accounts VALUES (1, '0.10'), (2, '0.20'), (3, '100')`;
 const RENAMED = 'SELECT sum(x) AS total FROM (SELECT balance AS x FROM accounts WHERE id < 3)';
 
-class Declined extends Refused {
-  static forClients = ['status', 'details'];
+class WithStatus extends Refused {
+  static forClients = ['status'];
+}
+
+class Declined extends WithStatus {
+  static forClients = ['details'];
   status = 409;
   secret = 'for nobody';
 }

@@ -35,6 +35,20 @@ pub(crate) struct Target {
     effects: bool,
 }
 
+/// What `resume` ends.
+#[derive(Args, Debug)]
+#[group(required = true, multiple = false)]
+pub(crate) struct Stop {
+    /// The name of a command, a timer, an effect, an outcome or a workflow
+    function: Option<String>,
+    /// All effects
+    #[arg(long)]
+    effects: bool,
+    /// Take writes again, although a restore has replaced this cluster. `status` shows the note of that restore
+    #[arg(long, value_name = "NOTE")]
+    overrule: Option<String>,
+}
+
 /// Arguments of `rollback`.
 #[derive(Args, Debug)]
 pub(crate) struct Back {
@@ -84,7 +98,7 @@ impl Target {
         listed.iter().filter(|it| it.next_in_ms.is_none() && is_meant(&it.summary.name)).count()
     }
 
-    pub(super) async fn resume(self, client: &Client) -> Result<Report, CliError> {
+    async fn resume(self, client: &Client) -> Result<Report, CliError> {
         let request = Request::Resume { function: self.function.clone(), user: this_user() };
         let was_paused: bool =
             leader(client).await?.call(&request, client.options().timeout).await?;
@@ -107,6 +121,24 @@ impl Target {
         let json =
             json!({ "function": self.function, "changed": was_paused, "still_paused": left });
         Ok(Report::new(text, json).with_exit_code(is_miss.into()))
+    }
+}
+
+impl Stop {
+    pub(super) async fn end(self, client: &Client) -> Result<Report, CliError> {
+        let Some(note) = self.overrule else {
+            return Target { function: self.function, effects: self.effects }.resume(client).await;
+        };
+
+        let request = Request::Overrule { note: note.trim().to_owned(), user: this_user() };
+        let was_fenced: bool =
+            leader(client).await?.call(&request, client.options().timeout).await?;
+        let text = if was_fenced {
+            "Success! This cluster takes writes and performs effects again. It lacks all that its successor has done"
+        } else {
+            "Nothing was changed: no note of a restore stops this cluster"
+        };
+        Ok(Report::new(text, json!({ "changed": was_fenced })))
     }
 }
 

@@ -187,7 +187,7 @@ pub(crate) enum Verb {
     /// The pause lasts until `resume`, also over restarts and upgrades. Needs the role admin.
     Pause(super::brakes::Target),
     /// End a pause
-    Resume(super::brakes::Target),
+    Resume(super::brakes::Stop),
     /// Let all nodes run the previous version of the program again
     ///
     /// It needs no files and no dry run. The tables stay as they are. The version that is taken back comes

@@ -10,6 +10,7 @@ use protocol::client::health::{self as contract, Health, Topic};
 use protocol::client::operator::{Operator, Request};
 use protocol::client::schedules::Schedules;
 use protocol::compat::MachineState;
+use protocol::internal::lineage::Commit;
 use protocol::level::LevelStatus;
 use protocol::machine::versions::{ProgramStatus, Stage};
 use serde_json::json;
@@ -36,6 +37,8 @@ pub(crate) struct Details {
     pub(crate) program: Option<ProgramStatus>,
     pub(crate) effects: Option<EffectsStatus>,
     pub(crate) backups: Option<Schedules>,
+    /// Of the cluster's version. Only `status` asks for it.
+    pub(crate) commit: Option<Commit>,
 }
 
 /// Returns options that connect to this node only.
@@ -144,7 +147,15 @@ pub(crate) async fn ask(options: &Options, endpoints: &[Endpoint], status: NodeS
         let backups = backups.and_then(|json| serde_json::from_slice(&json).ok());
         let (status, health) = (status.clone(), Some(health));
         let is_meant = format!("{:016x}", node.theirs.node) == status.id;
-        is_meant.then_some(Details { status, health, level, program, effects, backups })
+        is_meant.then_some(Details {
+            status,
+            health,
+            level,
+            program,
+            effects,
+            backups,
+            commit: None,
+        })
     };
     let answers: FuturesUnordered<_> = endpoints.iter().map(ask).collect();
     let first = timeout(LIMIT, answers.filter_map(std::future::ready).next()).await;

@@ -179,7 +179,7 @@ async fn ask(client: &Client, common: &Common, verb: Verb) -> Result<Report, Cli
             Box::pin(super::effects::run(client, action, common.output)).await
         }
         Verb::Pause(target) => Box::pin(target.pause(client)).await,
-        Verb::Resume(target) => Box::pin(target.resume(client)).await,
+        Verb::Resume(stop) => Box::pin(stop.end(client)).await,
         Verb::Rollback(back) => Box::pin(back.run(client)).await,
         Verb::Quarantine { index } => {
             let quarantined_at = client.quarantine(index).await?;

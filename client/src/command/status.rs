@@ -5,9 +5,11 @@ use std::slice::from_ref;
 
 use futures_util::future::join_all;
 use protocol::client::health::Health;
+use protocol::client::operator::{Operator, Request};
 use protocol::client::schedules::Schedules;
 use protocol::compat::{MachineState, Role};
 use protocol::internal::RESULTS_LEVEL;
+use protocol::internal::lineage::Lineage;
 use protocol::level::LevelStatus;
 use protocol::machine::PROGRAM_TYPE;
 use protocol::wall_clock_ms;
@@ -18,7 +20,7 @@ use super::health::{self, Details, UNKNOWN};
 use super::output::{Report, row, table};
 use super::{effects, nodes, program};
 use crate::retry::Attempted;
-use crate::{Client, Endpoint, MemberStatus, NodeStatus};
+use crate::{Client, Endpoint, MemberStatus, NodeStatus, Options};
 
 impl Details {
     fn program_cell(&self) -> Option<String> {
@@ -32,6 +34,7 @@ impl Details {
         status["program"] = json!(self.program.as_ref().and_then(program::to_json));
         status["effects"] = json!(self.effects);
         status["backups"] = json!(self.backups);
+        status["commit"] = json!(self.commit);
         status
     }
 
@@ -65,16 +68,35 @@ impl Details {
     }
 }
 
+async fn ask(options: &Options, endpoints: &[Endpoint], status: NodeStatus) -> Details {
+    let mut told = health::ask(options, endpoints, status).await;
+    let Some(version) = told.program.as_ref().and_then(|program| program.cluster) else {
+        return told;
+    };
+
+    let Options { credentials, connect_timeout, .. } = options;
+    for endpoint in endpoints {
+        if let Ok(node) =
+            Operator::connect(endpoint, credentials.as_ref(), 0, *connect_timeout).await
+        {
+            let lineage = node.call::<Lineage>(&Request::Lineage, *connect_timeout).await;
+            told.commit = lineage.ok().and_then(|it| it.commit_of(version).cloned());
+            break;
+        }
+    }
+    told
+}
+
 pub(super) async fn of_one(client: &Client) -> Result<Report, CliError> {
     let options = client.options();
-    let told = health::ask(options, &options.endpoints, client.status().await?).await;
+    let told = ask(options, &options.endpoints, client.status().await?).await;
     Ok(Report::new(lines_of(&told, &members(client).await), told.to_json()))
 }
 
 pub(super) async fn of_all(client: &Client, is_check: bool) -> Result<Report, CliError> {
     let asking = nodes::statuses(client).await?.into_iter().map(async |(endpoint, status)| {
         let told = match status {
-            Ok(status) => Ok(health::ask(client.options(), from_ref(&endpoint), status).await),
+            Ok(status) => Ok(ask(client.options(), from_ref(&endpoint), status).await),
             Err(error) => Err(error),
         };
         (endpoint, told)
@@ -148,6 +170,7 @@ fn lines_of(told: &Details, members: &[MemberStatus]) -> String {
     rows.push(row(["state_machine", &status.state_machine]));
     let program = told.program.as_ref().and_then(|told| program::line(told, &status.machine_type));
     rows.extend(program.map(|program| row(["program", &program])));
+    rows.extend(told.commit.iter().map(|commit| row(["made from", &commit.to_string()])));
     rows.extend(told.effects_line().map(|effects| row(["effects", &effects])));
     if let Some(backups) = &told.backups {
         let mut lines = backups.lines(wall_clock_ms());
@@ -215,6 +238,10 @@ fn table_of_statuses(statuses: &[Attempted<Details>], members: &[MemberStatus]) 
     for (note, names) in notes(&answers).iter().filter(|(note, _)| !summary.contains(note)) {
         // Writing to a string cannot fail.
         let _ = write!(text, "\n\n{}: {note}", names.join(", "));
+    }
+    let newest = answers.iter().max_by_key(|told| told.status.commit_index);
+    if let Some(commit) = newest.and_then(|told| told.commit.as_ref()) {
+        let _ = write!(text, "\n\nProgram: {commit}");
     }
     let leaders = answers.iter().filter(|told| told.status.is_leader());
     if let Some(line) = leaders.max_by_key(|told| told.status.term).and_then(|it| it.effects_line())

@@ -13,7 +13,6 @@ use std::time::Instant;
 
 use anyhow::{Result, anyhow, bail};
 use bucket::{Address, Bucket, Download, KEY_VARIABLE, Secrets, is_sealed, unseal};
-use protocol::client::archive::Point;
 use protocol::client::overview::size_text;
 use protocol::large_file::Paced;
 use protocol::settings::environment;
@@ -50,7 +49,7 @@ pub(crate) fn open_folder_of(file: &Path) -> Result<(Bucket, String)> {
     Ok((Bucket::open(folder, secrets().clone()).map_err(usage)?, name.to_owned()))
 }
 
-fn is_id(name: &str) -> bool {
+pub(crate) fn is_id(name: &str) -> bool {
     name.len() == 32 && name.bytes().all(|it| it.is_ascii_hexdigit())
 }
 
@@ -100,19 +99,6 @@ pub(crate) fn find_archive(place: &Path) -> Result<Option<Archive>> {
     }
     let files = catalogue_of(&bucket)?;
     (!files.is_empty()).then(|| archive_in(bucket, files)).transpose()
-}
-
-/// Returns a neighbour of the archive `s3://BUCKET/PREFIX/ID` that ends later, and its end.
-pub(crate) fn later_neighbour(place: &Path, archive: &Archive) -> Option<(String, Point)> {
-    let (prefix, own) = open_folder_of(place).ok().filter(|(_, name)| is_id(name))?;
-    let end_of = |files: &Catalogue| files.spans().pop().map(|(_, last)| last);
-    let own_ms = end_of(archive.files())?.time_ms;
-    let others = clusters_in(&prefix).ok()?.into_iter().filter(|id| *id != own);
-    let ends = others.filter_map(|id| {
-        let folder = prefix.within(&id).ok()?;
-        Some((folder.address().to_string(), end_of(&catalogue_of(&folder).ok()?)?))
-    });
-    ends.filter(|(_, end)| end.time_ms > own_ms).max_by_key(|(_, end)| end.time_ms)
 }
 
 /// Returns a line for each of these archives, the newest first.

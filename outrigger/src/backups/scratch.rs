@@ -24,6 +24,7 @@ use raft_client::{Client, Credentials, KeyFile, Options};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
+use crate::backups::succession::{self, Folders};
 use crate::backups::{later_effects, places};
 use crate::base::error::usage;
 use crate::base::output::eprint_line;
@@ -90,12 +91,7 @@ pub(crate) fn source_of_load(
     };
     let until =
         until.map(str::parse).transpose().map_err(|error| usage(format!("--until: {error}")))?;
-    if let Some((later, end)) = places::later_neighbour(source, &archive) {
-        eprint_line(&format!(
-            "warning: {later} ends later, at about {end}. If --load is left from an earlier restore, this node now lacks \
-             the writes since then: stop it, empty its directory, and load that archive"
-        ));
-    }
+    check_neighbours(source, until)?;
     drop(fs::remove_dir_all(&restored));
     restore(&archive, until, programs, &restored)
         .inspect_err(|_| drop(fs::remove_dir_all(&restored)))?;
@@ -128,6 +124,28 @@ fn warn_of_end(restored: &Restored, wanted: Option<Moment>) {
     eprint_line(&format!(
         "warning: the archive ends {when}. If the cluster took writes in that time, they are missing"
     ));
+}
+
+/// Names another folder below the same prefix, if that is probably the one that was meant.
+fn check_neighbours(source: &Path, until: Option<Moment>) -> Result<()> {
+    let Ok((prefix, Some(own))) = succession::prefix_of(source) else { return Ok(()) };
+    let Ok(folders) = Folders::below(&prefix) else { return Ok(()) };
+    let address = prefix.address();
+
+    if let Some(moment) =
+        until.filter(|it| folders.0.get(&own).is_some_and(|own| !own.reaches(*it)))
+        && let Some(other) = folders.with(moment)
+    {
+        bail!(usage(format!(
+            "this archive does not reach that moment, but {address}/{other} does. Load that one"
+        )));
+    } else if let Some((later, end)) = folders.later_than(&own) {
+        eprint_line(&format!(
+            "warning: {address}/{later} ends later, at about {end}. If --load is left from an earlier restore, this node now lacks \
+             the writes since then: stop it, empty its directory, and load that archive"
+        ));
+    }
+    Ok(())
 }
 
 fn restore(

@@ -5,12 +5,14 @@
 //! | [`error`], [`output`] | the errors that decide an exit code; printing |
 //! | [`shell`], [`variables`] | command lines in hints; misspelt environment variables |
 //! | [`files`], [`logs`] | the durable replacement of a file; log files that grow |
+//! | [`git`] | what git knows about a project |
 //! | [`sweeper`] | removes temporary files, also after a kill |
 //! | [`ports`], [`signals`], [`notify`] | ports in use; signals; messages to systemd |
 //! | [`waiting`] | pauses, and the runtime of a command |
 
 pub(crate) mod error;
 pub(crate) mod files;
+pub(crate) mod git;
 pub(crate) mod logs;
 pub(crate) mod notify;
 pub(crate) mod output;

@@ -281,7 +281,10 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
         Verb::Deploy(given) => deploy::run(given),
         Verb::DeployHost { encoded } => deploy::run_on_host(encoded.as_deref()),
         // It parses the arguments again, together with its file.
-        Verb::Node(_) => node::run(&arguments[1..], variables::warnings(definition)),
+        Verb::Node(_) => {
+            deploy::watch_interpreter()?;
+            node::run(&arguments[1..], variables::warnings(definition))
+        }
         Verb::Kill(target) => commands::kill(&target),
         Verb::Stop(target) => commands::stop(&target),
         Verb::Start(target) => commands::start(&target),

@@ -25,6 +25,7 @@ use tokio::task::JoinSet;
 use crate::backups::places::{find_archive, open_archive};
 use crate::backups::save::SourceArgs;
 use crate::backups::scratch::{self, Scratch};
+use crate::backups::succession::{self, Replaced};
 use crate::base::error::usage;
 use crate::base::output::{eprint_line, print_line};
 use crate::base::waiting::{pause, runtime};
@@ -106,19 +107,24 @@ pub(crate) struct Unpack {
     /// end of the archive]
     #[arg(long, value_name = "WHEN")]
     until: Option<Moment>,
+    /// For a cluster that begins with this directory, in place of the one with this id. See `outrigger node --replaces`
+    #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = succession::cluster_id)]
+    replaces: Vec<String>,
 }
 
 /// The directory gets its name only when it is whole: `--load` would take a part for all.
-pub(crate) fn unpack(Unpack { archive, directory, until }: &Unpack) -> Result<ExitCode> {
+pub(crate) fn unpack(Unpack { archive, directory, until, replaces }: &Unpack) -> Result<ExitCode> {
     let directory = std::path::absolute(directory)?;
     let failed = |error| anyhow!("cannot write {}: {error}", directory.display());
     let Some(parent) = directory.parent().filter(|_| !directory.exists()) else {
         bail!(usage(format!("{} exists already. Name a new directory", directory.display())));
     };
+    let replaced = Replaced::check(archive, replaces)?;
     let archive = open_archive(archive).map_err(usage)?;
     let new = tempfile::Builder::new().prefix(".unpack").tempdir_in(parent).map_err(failed)?;
     let restored = archive.restore(*until, new.path())?;
     crate::backups::later_effects::note(&archive, &restored, new.path())?;
+    replaced.as_ref().map_or(Ok(()), Replaced::write_notes)?;
     fs::rename(new.path(), &directory).map_err(failed)?;
     File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)?;
     scratch::tell("Unpacked", &restored, *until);

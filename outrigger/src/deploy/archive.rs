@@ -1,15 +1,16 @@
 //! What the bucket says about a deployment: no new cluster begins beside an archive, and a restore takes the right one.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use protocol::client::archive::Point;
+use protocol::client::log::Moment;
 
 use super::hosts::{Host, each};
-use super::messages::Request;
+use super::messages::{BucketAccess, Request};
 use super::setup::{self, Founding};
 use super::{Deployment, say};
+use crate::backups::succession::{Folder, Folders};
 use crate::base::waiting::pause;
 
 /// An archive that has ended so recently may be that of a cluster that still runs.
@@ -17,14 +18,9 @@ const RECENT_MS: u64 = 120_000;
 /// A cluster with writes adds to its archive within this time.
 const GROWTH_TIME: Duration = Duration::from_secs(5);
 
-/// The end of each archive, by the id of its cluster.
-type Archives = BTreeMap<String, Option<Point>>;
-
 /// The bucket that the project names.
 struct Bucket {
-    /// Such as `s3://bucket/prefix`.
-    address: String,
-    credentials: String,
+    access: BucketAccess,
     /// The name of the project's file of settings, for advice.
     settings_file: String,
 }
@@ -36,16 +32,19 @@ impl Deployment<'_> {
             return self.check_end_of_archive();
         };
         let bucket = Bucket {
-            address: address.to_owned(),
-            credentials: self.project.secrets.credentials()?,
+            access: BucketAccess {
+                address: address.to_owned(),
+                credentials: self.project.secrets.credentials()?,
+                keys: self.keys.archive.clone(),
+            },
             settings_file: self.project.settings.file_name(),
         };
 
-        // Each host for which the bucket or its credentials are new must be able to list it.
+        // Each host for which the bucket or its credentials are new must be able to use it.
         let new_hosts = self.hosts.iter_mut().filter(|host| bucket.is_new_to(host));
-        let listings: Vec<Archives> = each(new_hosts, |host| host.ask(&bucket.listing(false)))?;
-        let clusters: Vec<_> =
-            listings.first().into_iter().flat_map(Archives::keys).map(String::as_str).collect();
+        let probe = Request::TryBucket(bucket.access.clone());
+        let listings: Vec<Vec<String>> = each(new_hosts, |host| host.ask(&probe))?;
+        let clusters: Vec<_> = listings.first().into_iter().flatten().map(String::as_str).collect();
 
         let founding = self.founding.as_ref().filter(|(at, _)| !self.hosts[*at].has_cluster());
         match founding {
@@ -53,11 +52,13 @@ impl Deployment<'_> {
             Some((_, Founding { restores: None, .. })) => bucket.check_for_new_cluster(&clusters),
             Some((at, Founding { restores: Some(cluster), until })) => {
                 let host = &mut self.hosts[*at];
-                let archives: Archives = host.ask(&bucket.listing(true))?;
+                let archives = bucket.list(host)?;
                 let end = bucket.end_of(cluster, &archives, &clusters)?;
-                if until.is_none() {
-                    bucket.check_is_newest(cluster, end, &archives)?;
+                match until {
+                    Some(until) => bucket.check_moment(cluster, until, &archives)?,
+                    None => bucket.check_is_newest(cluster, end, &archives)?,
                 }
+                archives.check_replaced(&self.given.replaces)?;
                 say(&format!("The archive ends at about {end}"));
                 bucket.check_none_grows(host, &archives)
             }
@@ -77,28 +78,23 @@ impl Deployment<'_> {
 }
 
 impl Bucket {
-    /// With `ends`, the host also finds the end of each archive, which costs further requests.
-    fn listing(&self, ends: bool) -> Request {
-        Request::ListBucket {
-            archive: self.address.clone(),
-            credentials: self.credentials.clone(),
-            ends,
-        }
+    fn list(&self, host: &mut Host) -> Result<Folders> {
+        host.ask(&Request::ListBucket(self.access.clone()))
     }
 
     fn is_used_by(&self, host: &Host) -> bool {
-        host.facts.setting("archive").as_deref() == Some(&self.address)
+        host.facts.setting("archive").as_deref() == Some(&self.access.address)
     }
 
     fn is_new_to(&self, host: &Host) -> bool {
-        let has_credentials = host.facts.file(setup::CREDENTIALS) == self.credentials;
+        let has_credentials = host.facts.file(setup::CREDENTIALS) == self.access.credentials;
         let is_known = host.has_cluster() && has_credentials && self.is_used_by(host);
         !host.leaves && !is_known
     }
 
     /// A running cluster may move to an empty prefix, or to one that has its own archive.
     fn check_for_running_cluster(&self, hosts: &[Host], clusters: &[&str]) -> Result<()> {
-        let Self { address, settings_file, .. } = self;
+        let Self { access: BucketAccess { address, .. }, settings_file } = self;
         let own = hosts.iter().find_map(|host| host.facts.cluster.as_deref()).unwrap_or_default();
         let is_used = hosts.iter().any(|host| self.is_used_by(host));
         ensure!(
@@ -110,7 +106,7 @@ impl Bucket {
 
     /// An empty cluster beside an archive would serve a user who has only forgotten `--restore`.
     fn check_for_new_cluster(&self, clusters: &[&str]) -> Result<()> {
-        let Self { address, settings_file, .. } = self;
+        let Self { access: BucketAccess { address, .. }, settings_file } = self;
         ensure!(
             clusters.is_empty(),
             "{address} has an archive already, so no new cluster begins there. Name another prefix. Or, to restore it, \
@@ -120,9 +116,9 @@ impl Bucket {
         Ok(())
     }
 
-    fn end_of(&self, cluster: &str, archives: &Archives, clusters: &[&str]) -> Result<Point> {
-        archives.get(cluster).copied().flatten().with_context(|| {
-            let address = &self.address;
+    fn end_of(&self, cluster: &str, archives: &Folders, clusters: &[&str]) -> Result<Point> {
+        archives.0.get(cluster).and_then(Folder::end).with_context(|| {
+            let address = &self.access.address;
             format!(
                 "{address} has no archive of the cluster {cluster}. It has: [{}]",
                 clusters.join(", ")
@@ -130,12 +126,28 @@ impl Bucket {
         })
     }
 
+    fn check_moment(&self, cluster: &str, until: &str, archives: &Folders) -> Result<()> {
+        let moment: Moment = until.parse().map_err(|error| anyhow!("--until: {error}"))?;
+        let own = archives.0.get(cluster).cloned().unwrap_or_default();
+        if own.reaches(moment) {
+            return Ok(());
+        }
+
+        let spans: Vec<_> =
+            own.spans.iter().map(|(first, last)| format!("{first} to {last}")).collect();
+        let advice = archives.with(moment).map(|other| {
+            format!(". The archive of the cluster {other} has that moment: write cluster = \"{other}\" into {}", self.settings_file)
+        });
+        bail!(
+            "the archive of the cluster {cluster} does not reach {until}. It restores {}{}",
+            spans.join(", and "),
+            advice.unwrap_or_default()
+        )
+    }
+
     /// Each restore begins a new archive. To restore an older one would lose all writes since that restore.
-    fn check_is_newest(&self, cluster: &str, end: Point, archives: &Archives) -> Result<()> {
-        let ends = archives.iter().filter_map(|(other, other_end)| Some((other, (*other_end)?)));
-        if let Some((newest, newest_end)) = ends.max_by_key(|(_, other_end)| other_end.time_ms)
-            && newest_end.time_ms > end.time_ms
-        {
+    fn check_is_newest(&self, cluster: &str, end: Point, archives: &Folders) -> Result<()> {
+        if let Some((newest, newest_end)) = archives.later_than(cluster) {
             let settings_file = &self.settings_file;
             bail!(
                 "the archive of the cluster {cluster} ends at about {end}, but that of {newest} goes on to {newest_end}. So {settings_file} is probably from \
@@ -146,16 +158,16 @@ impl Bucket {
     }
 
     /// It looks at all archives, because a cluster that was restored from the chosen one may run, too.
-    fn check_none_grows(&self, host: &mut Host, before: &Archives) -> Result<()> {
+    fn check_none_grows(&self, host: &mut Host, before: &Folders) -> Result<()> {
         let is_recent = |end: &Point| protocol::wall_clock_ms().abs_diff(end.time_ms) < RECENT_MS;
-        if !before.values().flatten().any(is_recent) {
+        if !before.0.values().filter_map(Folder::end).any(|end| is_recent(&end)) {
             return Ok(());
         }
 
         pause(GROWTH_TIME);
-        let now: Archives = host.ask(&self.listing(true))?;
+        let now = self.list(host)?;
         let has_grown = |cluster: &&String| last_index(&now, cluster) > last_index(before, cluster);
-        if let Some(cluster) = now.keys().find(has_grown) {
+        if let Some(cluster) = now.0.keys().find(has_grown) {
             bail!(
                 "the archive of the cluster {cluster} still grows, so that cluster runs. Two clusters would both take writes and run effects. Stop its hosts first"
             );
@@ -164,6 +176,6 @@ impl Bucket {
     }
 }
 
-fn last_index(archives: &Archives, cluster: &str) -> Option<u64> {
-    archives.get(cluster).copied().flatten().map(|end| end.index)
+fn last_index(archives: &Folders, cluster: &str) -> Option<u64> {
+    archives.0.get(cluster).and_then(Folder::end).map(|end| end.index)
 }

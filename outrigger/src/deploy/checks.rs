@@ -1,6 +1,7 @@
 //! All that can refuse a deployment before it changes a host.
 
 use anyhow::{Result, bail, ensure};
+use protocol::internal::lineage::Succession;
 use protocol::keys::ClusterKeys;
 use raft_client::MemberStatus;
 
@@ -8,7 +9,8 @@ use super::hosts::{self, Host, each};
 use super::messages::Request;
 use super::secrets::Keys;
 use super::setup::{self, Founding, variables_in};
-use super::{Deploy, Deployment, Project};
+use super::{Deploy, Deployment, Project, earlier};
+use crate::upgrade::commits::Past;
 
 /// Room for libraries, the executable, and the first files of a node.
 const NEW_BYTES: u64 = 500 << 20;
@@ -69,7 +71,8 @@ pub(super) fn founding(
     match (recorded, given.restore) {
         (Some(id), false) => bail!(
             "{file} is for the cluster {id}, but none of its hosts has that cluster. To move it, add --remove for each old host. \
-             If all old hosts are gone for good, `outrigger deploy --restore` begins from the archive"
+             If all old hosts are gone for good, `outrigger deploy --restore --replaces {id}` begins from the archive. \
+             For another service, such as staging, remove the line `cluster`, and name another file in `secrets`"
         ),
         (None, true) => bail!(
             "--restore needs the id of the old cluster in {file}: cluster = \"…\". It is the name of a folder in the archive"
@@ -92,7 +95,7 @@ pub(super) fn keys(project: &mut Project, given: &Deploy, hosts: &[Host]) -> Res
     let Some(mut keys) = secrets.keys()? else {
         let is_first = hosts.iter().all(|it| !it.facts.files.contains_key(setup::CLUSTER_KEY));
         ensure!(is_first, secrets.lacks_keys());
-        return secrets.make_keys();
+        return secrets.make_keys(&hosts.iter().map(|it| it.name.as_str()).collect::<Vec<_>>());
     };
     let mut have_newest = true;
     for Host { name, facts, .. } in hosts {
@@ -143,10 +146,51 @@ impl Deployment<'_> {
             );
         }
         self.project.secrets.check_untracked()?;
+        let facts: Vec<_> = self.hosts.iter().map(|it| &it.facts).collect();
+        self.earlier_secrets = earlier::check(&self.project.secrets, &facts, self.given.force)?;
+        self.check_lineage()?;
         self.check_members()?;
         self.check_hosts()?;
         self.check_ports()?;
-        self.check_bucket()
+        self.check_bucket()?;
+        self.check_keys_are_new()
+    }
+
+    /// With the keys of production, the tokens of staging would read its data.
+    fn check_keys_are_new(&self) -> Result<()> {
+        let secrets = &self.project.secrets;
+        let is_new_cluster = self.founding.as_ref().is_some_and(|(_, it)| it.restores.is_none());
+        let is_theirs = |it: &Host| {
+            secrets.is_new_for(&it.name) || it.facts.files.contains_key(setup::CLUSTER_KEY)
+        };
+        ensure!(
+            !is_new_cluster || self.hosts.iter().any(is_theirs),
+            "the keys in {} are those of another cluster, whose tokens would work for both. For a new service, such as staging, \
+             name another file in {}: secrets = \"staging.env\". If that cluster and its archive are gone for good, delete the three keys from the file",
+            secrets.source,
+            self.project.settings.file_name()
+        );
+        Ok(())
+    }
+
+    /// Refuses a cluster that was replaced, and compares the commit with the running one.
+    fn check_lineage(&mut self) -> Result<()> {
+        let running = self.hosts.iter_mut().filter(|it| it.facts.node.is_some());
+        let newest =
+            running.max_by_key(|it| it.facts.node.as_ref().map(|it| it.status.commit_index));
+        let Some(host) = newest else { return Ok(()) };
+        let (fence, past): (Option<Succession>, Past) = host.ask(&Request::Lineage)?;
+
+        let Project { settings, commit, .. } = &self.project;
+        if let Some(fence) = fence {
+            bail!(
+                "{}\nIf {} is from before that restore, pull it",
+                fence.reason(),
+                settings.file_name()
+            );
+        }
+        self.doubt = commit.as_ref().and_then(|commit| past.doubt(settings.directory(), commit));
+        Ok(())
     }
 
     /// The list only adds, so that an old branch removes no node.
@@ -183,6 +227,7 @@ impl Deployment<'_> {
                 runtime: release.libraries.runtime.clone(),
                 node_settings,
                 needed_bytes,
+                address: host.address,
             })
         };
         each(self.hosts.iter_mut().filter(|it| it.needs_release(has_other_release)), check)

@@ -60,7 +60,8 @@ fn variable(text: &str) -> Result<(&str, Value, &str)> {
         quoted(rest.trim_start_matches(blank))?
     } else {
         let line = &rest[..end_of_line(rest)];
-        let (value, rest) = rest.split_at(line.find(" #").unwrap_or(line.len()));
+        let comment = [" #", "\t#"].into_iter().filter_map(|start| line.find(start)).min();
+        let (value, rest) = rest.split_at(comment.unwrap_or(line.len()));
         if value.trim().is_empty() {
             return Ok((name, Value::Unset, rest));
         }
@@ -122,6 +123,7 @@ mod tests {
             ("# B=\"\n\n export A = b c # d\nB=2", "b c"),
             ("A='a\\n\n\"$b' # c", "a\\n\n\"$b"),
             ("A=\"a\\nb \\\" \\d\"", "a\nb \" \\d"),
+            ("A=x\t# comment", "x"),
             ("A=\"\"", ""),
         ] {
             assert_eq!(value(text), Value::Text(wanted.to_owned()), "{text}");

@@ -18,6 +18,8 @@ const BATCH_BYTES: usize = 1 << 20;
 
 pub(super) struct Host {
     pub(super) name: String,
+    /// What the name stands for in the settings of `ssh`.
+    pub(super) ssh_name: Option<String>,
     /// What clients write in a URL.
     pub(super) public_name: String,
     /// Where its node listens.
@@ -107,9 +109,20 @@ impl Host {
         let address = listed.address().or(facts.address()).or(connection.address);
         let address = address
             .ok_or_else(|| anyhow!(r#"name its address: {{ ssh = "…", address = "10.0.0.1" }}"#))?;
+        // The name of the host leads to the address at which `ssh` has arrived. The node may listen at another one.
+        let is_behind_name = connection.address.is_none_or(|arrived| arrived == address);
+        let ssh_name = ssh::host_name(listed.destination());
         let public_name =
-            ssh::host_name(listed.destination()).unwrap_or_else(|| address.to_string());
-        Ok(Self { name: listed.name().to_owned(), public_name, address, leaves, facts, connection })
+            ssh_name.clone().filter(|_| is_behind_name).unwrap_or_else(|| address.to_string());
+        Ok(Self {
+            name: listed.name().to_owned(),
+            ssh_name,
+            public_name,
+            address,
+            leaves,
+            facts,
+            connection,
+        })
     }
 
     /// Shows the progress, and names the host in an error.

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use protocol::client::health::Health;
+use protocol::internal::lineage::Commit;
 use protocol::machine::versions::Version;
 use raft_client::{MemberStatus, NodeStatus};
 use serde::{Deserialize, Serialize};
@@ -22,9 +23,15 @@ pub(super) enum Request {
     /// Returns [`Facts`].
     Look,
     /// Refuses unless the host can run the program, and a node with these settings.
-    Check { runtime: Runtime, node_settings: String, needed_bytes: u64 },
-    /// Returns the ids of the clusters that have an archive there. With `ends`, each has its last entry, if it can be restored.
-    ListBucket { archive: String, credentials: String, ends: bool },
+    Check { runtime: Runtime, node_settings: String, needed_bytes: u64, address: IpAddr },
+    /// Writes, reads and deletes a file there, as a node would. Returns the ids of the clusters that have an archive there.
+    TryBucket(BucketAccess),
+    /// Returns their [`Folders`](crate::backups::succession::Folders), which costs further requests.
+    ListBucket(BucketAccess),
+    /// Returns the note that stops the cluster, if any, and its [`Past`](crate::upgrade::commits::Past).
+    Lineage,
+    /// Lets the log say where this version has come from, or else the running one.
+    NoteCommit { version: Option<Version>, commit: Commit },
     /// Answers [`Request::Reach`] on the ports of a node, until that node starts.
     Listen { address: IpAddr },
     /// Refuses unless the ports of this host can be reached. Only one that listens answers over UDP.
@@ -59,6 +66,15 @@ pub(super) enum Request {
     Disable { stops: bool },
     /// Lets the service start at a boot, and deletes the releases and libraries that no version needs.
     Tidy,
+}
+
+/// What a node will get for its archive.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct BucketAccess {
+    /// Such as `s3://bucket/prefix`.
+    pub(super) address: String,
+    pub(super) credentials: String,
+    pub(super) keys: String,
 }
 
 /// Why a request has failed, for the user.

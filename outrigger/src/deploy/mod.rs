@@ -9,7 +9,7 @@
 //! | [`settings`], [`secrets`], [`env_file`] | the two files that are all its state |
 //! | [`release`], [`executable`], [`certificates`], [`setup`] | what a host gets |
 //! | [`ssh`], [`messages`], [`hosts`] | the connections |
-//! | [`checks`], [`archive`], [`plan`] | what refuses a deployment; its steps in words |
+//! | [`checks`], [`earlier`], [`archive`], [`plan`] | what refuses a deployment; its steps in words |
 //! | [`steps`], [`switch`], [`verdict`] | the changes of hosts and members; of the version; whether that works |
 //! | [`agent`] | what runs on a host |
 //! | [`remote`] | the flag `--remote` of other commands |
@@ -18,6 +18,7 @@ mod agent;
 mod archive;
 mod certificates;
 mod checks;
+mod earlier;
 mod env_file;
 mod executable;
 mod hosts;
@@ -41,15 +42,19 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
+use protocol::internal::lineage::Commit;
 use ring::digest::{Context, SHA256};
 use tokio::sync::oneshot;
 
+pub(crate) use self::agent::watch_interpreter;
 use self::hosts::Host;
 use self::release::Release;
 use self::secrets::{Keys, Secrets};
 use self::settings::{Listed, Settings};
 use self::setup::Founding;
+use crate::backups::succession;
 use crate::base::error::usage;
+use crate::base::git;
 use crate::base::output::print;
 use crate::base::signals::StopSignals;
 use crate::base::waiting::runtime;
@@ -75,10 +80,13 @@ pub(crate) struct Deploy {
     /// With --restore: begin at this entry or time, such as 10m or 2026-05-04T14:30:00Z [default: the end]
     #[arg(long, value_name = "WHEN", requires = "restore")]
     until: Option<String>,
+    /// With --restore: the id of the old cluster. If that comes back, it then refuses writes, and performs no effects. Leave it out for a test
+    #[arg(long, value_name = "ID", requires = "restore", value_delimiter = ',', value_parser = succession::cluster_id)]
+    replaces: Vec<String>,
     /// Replace the cluster key. The tokens of clients go on for this time, such as 24h or 0s
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, conflicts_with_all = ["remove", "skip", "restore"])]
     new_key: Option<Duration>,
-    /// Switch although the dry run of the program objects; the log says who did it. Also forget what an earlier watch has found
+    /// Switch although the dry run of the program objects; the log says who did it. Also forget what an earlier watch has found, and let a secret return to an earlier value
     #[arg(long)]
     force: bool,
     /// How long the dry run of the program compares commands [default: 1m]
@@ -91,6 +99,7 @@ struct Project {
     settings: Settings,
     secrets: Secrets,
     release: Release,
+    commit: Option<Commit>,
 }
 
 struct Deployment<'a> {
@@ -101,6 +110,10 @@ struct Deployment<'a> {
     hosts: Vec<Host>,
     /// The host that begins the cluster, until it has.
     founding: Option<(usize, Founding)>,
+    /// See [`earlier`].
+    earlier_secrets: String,
+    /// Why the commit may not be the one that was meant.
+    doubt: Option<String>,
 }
 
 impl Deploy {
@@ -148,14 +161,23 @@ fn deploy(given: &Deploy) -> Result<()> {
     } else if settings.archive().is_some() {
         secrets.credentials()?;
     }
-    let mut project = Project { settings, secrets, release };
+    let commit = git::commit_in(settings.directory());
+    let mut project = Project { settings, secrets, release, commit };
     let names: Vec<_> = project.settings.hosts.iter().map(Listed::name).collect();
     say(&format!("Looking at {}", names.join(", ")));
     let hosts = hosts::connect(&project.settings, given)?;
     let unchanged = |error: anyhow::Error| anyhow!("{error}\nNothing was changed.");
     let founding = checks::founding(&project, given, &hosts).map_err(unchanged)?;
     let keys = checks::keys(&mut project, given, &hosts).map_err(unchanged)?;
-    let mut deployment = Deployment { given, project, keys, hosts, founding };
+    let mut deployment = Deployment {
+        given,
+        project,
+        keys,
+        hosts,
+        founding,
+        earlier_secrets: String::new(),
+        doubt: None,
+    };
     deployment.check().map_err(unchanged)?;
     let plan = deployment.plan()?;
     say(if plan.is_empty() {
@@ -165,6 +187,9 @@ fn deploy(given: &Deploy) -> Result<()> {
     });
     for step in plan {
         say(&format!("  - {step}"));
+    }
+    for warning in deployment.warnings() {
+        say(&format!("warning: {warning}"));
     }
     if given.dry_run {
         say("Nothing was changed (--dry-run).");

@@ -4,11 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
 
 use anyhow::Result;
+use protocol::client::log::{Moment, utc};
 
 use super::Deployment;
 use super::hosts::{self, Host};
 use super::setup::{self, Setup, variables_in};
 use super::steps::is_changing_key;
+use crate::backups::succession;
+
+fn moment_text(until: &str) -> String {
+    match until.parse() {
+        Ok(Moment::Time(time_ms)) => utc(time_ms),
+        Ok(Moment::Index(_)) | Err(_) => format!("entry {until}"),
+    }
+}
 
 impl Deployment<'_> {
     /// Returns a line for each step.
@@ -25,10 +34,20 @@ impl Deployment<'_> {
         );
         if let Some((at, founding)) = &self.founding {
             let name = &self.hosts[*at].name;
-            steps.push(match &founding.restores {
-                Some(id) => format!("restore the archive of the cluster {id} on {name}, with its effects held, and switch it to this release with its migrations. Its old hosts must be off"),
-                None => format!("begin the cluster on {name}"),
-            });
+            match &founding.restores {
+                Some(id) => {
+                    let moment = founding
+                        .until
+                        .as_ref()
+                        .map_or("its end".to_owned(), |until| moment_text(until));
+                    steps.push(format!(
+                        "restore the archive of the cluster {id} up to {moment} on {name}, with its effects held, and switch it to this release with its migrations"
+                    ));
+                    let ended = self.given.replaces.iter();
+                    steps.extend(ended.map(|id| format!("end the cluster {id}: if it comes back, it refuses writes, and performs no effects")));
+                }
+                None => steps.push(format!("begin the cluster on {name}")),
+            }
         } else {
             let mut changes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
             for host in self.hosts.iter().filter(|it| it.has_cluster() && !it.leaves) {
@@ -48,6 +67,9 @@ impl Deployment<'_> {
                 ));
             }
         }
+        let has_new_code = self.founding.is_some() || self.has_other_release();
+        let commit = project.commit.as_ref().filter(|_| has_new_code);
+        steps.extend(commit.map(|commit| format!("note that this release is {commit}")));
         if steps.is_empty() && self.unwatched().is_some() {
             steps.push(
                 "watch the functions, because no deployment has seen this release work".to_owned(),
@@ -63,6 +85,15 @@ impl Deployment<'_> {
                 .map(|it| format!("remove {}, and keep its data", it.name())),
         );
         Ok(steps)
+    }
+
+    /// Returns what the user should know before the steps begin.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let restored = self.founding.as_ref().and_then(|(_, it)| it.restores.as_deref());
+        let unfenced =
+            restored.filter(|_| self.given.replaces.is_empty()).map(succession::not_replaced);
+        let doubt = self.doubt.clone().filter(|_| self.has_other_release());
+        unfenced.into_iter().chain(doubt).collect()
     }
 
     fn on(&self, is_meant: impl Fn(&Host) -> bool) -> Option<String> {

@@ -1,14 +1,15 @@
 //! `--remote`: runs a command on a host of the project, through `ssh`. So it needs no token, and no open port.
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal};
+use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Child, Command, ExitCode, Stdio};
 
 use anyhow::{Result, anyhow, bail, ensure};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use clap::Parser;
+use protocol::client::log::Moment;
 
 use super::messages::Remote;
 use super::settings::{FILE, Listed, Settings};
@@ -22,6 +23,8 @@ pub(super) const FLAG: &str = "--remote";
 const OWN_COMMANDS: [&str; 3] = ["logs", "ps", "purge"];
 /// A command may have been applied.
 const UNKNOWN: u8 = 3;
+/// The host prints it after its login scripts.
+const BEGIN_LINE: &str = "outrigger-begins-here\n";
 
 /// Shows the logs of all hosts
 #[derive(Parser)]
@@ -30,9 +33,51 @@ struct Logs {
     /// Show new lines until Ctrl-C
     #[arg(long, short)]
     follow: bool,
-    /// Number of old lines of each host
-    #[arg(long, short = 'n', value_name = "N", default_value_t = 10)]
-    lines: usize,
+    /// Number of old lines of each host [default: 10; with --since: all]
+    #[arg(long, short = 'n', value_name = "N")]
+    lines: Option<usize>,
+    /// Begin at this time, such as 10m for ten minutes ago, or 2026-05-04T14:30:00Z
+    #[arg(long, value_name = "WHEN", value_parser = time_ms)]
+    since: Option<u64>,
+}
+
+fn time_ms(text: &str) -> Result<u64, &'static str> {
+    match text.parse() {
+        Ok(Moment::Time(time_ms)) => Ok(time_ms),
+        Ok(Moment::Index(_)) | Err(_) => {
+            Err("write a time ago such as 10m, or a time such as 2026-05-04T14:30:00Z")
+        }
+    }
+}
+
+impl Logs {
+    fn for_journal(&self) -> Vec<String> {
+        let lines = self.lines.or(self.since.is_none().then_some(10));
+        let mut flags =
+            vec![lines.map_or("--no-tail".to_owned(), |lines| format!("--lines={lines}"))];
+        flags.extend(self.since.map(|time_ms| format!("--since=@{}", time_ms / 1000)));
+        flags.extend(self.follow.then(|| "--follow".to_owned()));
+        flags
+    }
+}
+
+/// Passes on what a command prints. What a login script has printed before it goes to standard error.
+fn relay(output: impl Read, to: &mut impl Write) -> io::Result<()> {
+    let mut output = BufReader::new(output);
+    let mut noise = Vec::new();
+    while output.read_until(b'\n', &mut noise)? > 0 && !noise.ends_with(BEGIN_LINE.as_bytes()) {}
+
+    io::stderr().write_all(noise.strip_suffix(BEGIN_LINE.as_bytes()).unwrap_or(&noise))?;
+    loop {
+        let piece = output.fill_buf()?;
+        if piece.is_empty() {
+            return Ok(());
+        }
+        to.write_all(piece)?;
+        to.flush()?;
+        let length = piece.len();
+        output.consume(length);
+    }
 }
 
 /// Finds `--remote` or `--remote=FILE`, and returns the other arguments. Among the words of a value, it counts only
@@ -83,37 +128,57 @@ pub(crate) fn run(file: &Path, arguments: &[OsString], is_of_client: bool) -> Re
     let remote =
         Remote { user: this_user(), cluster: settings.cluster.clone(), arguments: words.clone() };
     // No shell sees the user's text.
-    let line = format!(
-        "sh -c '[ $(id -u) = 0 ] || S=\"sudo -n\"; exec $S {EXECUTABLE} deploy-host {}'",
+    let script = format!(
+        "[ $(id -u) = 0 ] || S=\"sudo -n\"; exec $S {EXECUTABLE} deploy-host {}",
         BASE64_URL_SAFE_NO_PAD.encode(serde_json::to_vec(&remote)?)
     );
-    let start = |host: &Listed, options: &[&str]| {
-        let mut ssh = ssh::command();
-        ssh.args(options)
-            .args(["--", host.destination(), &line])
-            .spawn()
-            .map_err(|error| ssh::cannot_run(&error))
-    };
     if verb == "logs" {
-        let (mut all, mut is_whole) = (Vec::new(), true);
-        for host in &settings.hosts {
-            let mut child = start(host, &["-nT"])?;
-            if follows { all.push(child) } else { is_whole &= child.wait()?.success() }
-        }
-        is_whole &= all.iter_mut().all(|it| it.wait().is_ok_and(|it| it.success()));
-        return Ok(u8::from(!is_whole).into());
+        return show_logs(&settings.hosts, &script, follows);
     }
+
     let host = first_running(&settings)?;
-    let has_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
-    if has_terminal {
+    let mut ssh = if io::stdin().is_terminal() && io::stdout().is_terminal() {
         eprint_line(&format!(
             "On {}. A command that follows from this output needs {FLAG}, too.",
             host.name()
         ));
-    }
-    let code = start(host, &[if has_terminal { "-qt" } else { "-T" }])?.wait()?.code();
+        start(host, "-qt", &script, Stdio::inherit())?
+    } else {
+        start(host, "-T", &format!("echo {}; {script}", BEGIN_LINE.trim_end()), Stdio::piped())?
+    };
+    // If our reader has gone, `ssh` finds its output closed, and ends.
+    drop(ssh.stdout.take().map(|output| relay(output, &mut io::stdout())));
+
+    let code = ssh.wait()?.code();
     let code = code.filter(|it| *it != ssh::UNREACHABLE).and_then(|it| u8::try_from(it).ok());
     Ok(code.unwrap_or(UNKNOWN).into())
+}
+
+fn start(host: &Listed, options: &str, script: &str, output: Stdio) -> Result<Child> {
+    let mut ssh = ssh::command();
+    ssh.args([options, "--", host.destination(), &format!("sh -c '{script}'")]).stdout(output);
+    ssh.spawn().map_err(|error| ssh::cannot_run(&error))
+}
+
+/// A host that fails keeps no other one from being read.
+fn show_logs(hosts: &[Listed], script: &str, follows: bool) -> Result<ExitCode> {
+    let mut running = Vec::new();
+    for host in hosts {
+        let mut ssh = start(host, "-nT", script, Stdio::inherit())?;
+        if !follows {
+            ssh.wait()?;
+        }
+        running.push((host, ssh));
+    }
+
+    let mut is_whole = true;
+    for (host, mut ssh) in running {
+        if !ssh.wait()?.success() {
+            eprint_line(&format!("warning: the lines of {} are missing", host.name()));
+            is_whole = false;
+        }
+    }
+    Ok(u8::from(!is_whole).into())
 }
 
 /// A connection of its own asks, because a command that has lost its connection must not be repeated.
@@ -148,11 +213,10 @@ pub(super) fn serve(encoded: &str) -> Result<ExitCode> {
         serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(encoded)?)?;
     let mut command = Command::new(EXECUTABLE);
     if arguments.first().is_some_and(|it| it == "logs") {
-        let Logs { follow, lines } = Logs::parse_from(arguments);
         command = Command::new("journalctl");
         command
-            .args(["--unit=outrigger", "--no-pager", "--all", &format!("--lines={lines}")])
-            .args(follow.then_some("--follow"));
+            .args(["--unit=outrigger", "--no-pager", "--all"])
+            .args(Logs::parse_from(arguments).for_journal());
     } else {
         command.arg0("outrigger").args(["--data", DATA]).args(arguments).env("SUDO_USER", user);
         command.envs(cluster.map(|it| ("OUTRIGGER_CLUSTER", it)));
@@ -163,6 +227,24 @@ pub(super) fn serve(encoded: &str) -> Result<ExitCode> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn output_of_a_login_script_is_not_passed_on() {
+        let mut passed = Vec::new();
+        relay(
+            format!("Welcome!\nno line end{BEGIN_LINE}{{}}\n{BEGIN_LINE}").as_bytes(),
+            &mut passed,
+        )
+        .unwrap();
+        assert_eq!(String::from_utf8(passed).unwrap(), format!("{{}}\n{BEGIN_LINE}"));
+    }
+
+    #[test]
+    fn logs_since_a_time_are_not_cut_to_ten_lines() {
+        let flags = |words: &str| Logs::parse_from(words.split(' ')).for_journal().join(" ");
+        assert_eq!(flags("logs"), "--lines=10");
+        assert_eq!(flags("logs --since 1970-01-01T00:01:00Z"), "--no-tail --since=@60");
+    }
 
     #[test]
     fn flag_among_the_words_of_a_value_stays_text() {

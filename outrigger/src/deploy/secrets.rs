@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
-use std::process::Command;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
-use ignore::gitignore::Gitignore;
 use protocol::keys::ClusterKeys;
 use protocol::spelling::nearest;
 use protocol::text_file;
@@ -18,6 +16,7 @@ use super::certificates::Authority;
 use super::env_file::{self, Value};
 use super::settings::{self, Settings};
 use crate::base::error::usage;
+use crate::base::git;
 use crate::base::variables::SECRETS_VARIABLE as VARIABLE;
 
 /// No variable with this start reaches the program.
@@ -26,12 +25,16 @@ pub(super) const CLUSTER_KEY: &str = "OUTRIGGER_CLUSTER_KEY";
 const OLD_CLUSTER_KEY: &str = "OUTRIGGER_OLD_CLUSTER_KEY";
 const ARCHIVE_KEY: &str = "OUTRIGGER_ARCHIVE_KEY";
 const AUTHORITY_KEY: &str = "OUTRIGGER_AUTHORITY_KEY";
+/// From the making of the keys until they have begun a cluster: the hosts for which they were made.
+const FIRST_HOSTS: &str = "OUTRIGGER_FIRST_HOSTS";
 /// Each with its name in the file of a node. The first two are required.
-const BUCKET: [(&str, &str); 4] = [
+const BUCKET: [(&str, &str); 6] = [
     ("OUTRIGGER_BUCKET_KEY_ID", "aws_access_key_id"),
     ("OUTRIGGER_BUCKET_SECRET", "aws_secret_access_key"),
     ("OUTRIGGER_BUCKET_REGION", "region"),
     ("OUTRIGGER_BUCKET_ENDPOINT", "endpoint_url"),
+    ("OUTRIGGER_BUCKET_ADDRESSING_STYLE", "addressing_style"),
+    ("OUTRIGGER_BUCKET_CA_BUNDLE", "ca_bundle"),
 ];
 const MAX_BYTES: u64 = 1 << 20;
 const HEADING: &str = "\
@@ -93,7 +96,7 @@ impl Secrets {
 
     /// Returns the file that a node needs for its bucket.
     pub(super) fn credentials(&self) -> Result<String> {
-        let [(id, _), (secret, _), (region, _), (endpoint, _)] = BUCKET;
+        let [(id, _), (secret, _), (region, _), (endpoint, _), ..] = BUCKET;
         ensure!(
             self.get(id).and(self.get(secret)).is_some(),
             usage(format!(
@@ -102,7 +105,8 @@ impl Secrets {
             ))
         );
         let line = |(name, key): &(&str, &str)| Some(format!("{key} = {}\n", self.get(name)?));
-        Ok(BUCKET.iter().filter_map(line).collect())
+        // The node has the variables of the program, whose `AWS_*` are for a bucket of its own.
+        Ok(BUCKET.iter().filter_map(line).chain(["variables = ignored\n".to_owned()]).collect())
     }
 
     /// Returns `None` before the first deployment.
@@ -139,13 +143,30 @@ impl Secrets {
     }
 
     /// Makes the keys of a new cluster, in memory.
-    pub(super) fn make_keys(&mut self) -> Result<Keys> {
+    pub(super) fn make_keys(&mut self, hosts: &[&str]) -> Result<Keys> {
         let gap = if self.text.is_empty() { "" } else { "\n" };
         self.text = format!("{}{gap}{HEADING}\n", self.text);
         self.set(CLUSTER_KEY, ClusterKeys::random().to_text().trim_end())?;
         self.set(ARCHIVE_KEY, &bucket::Keys::new_line()?)?;
         self.set(AUTHORITY_KEY, &Authority::new_key()?)?;
+        self.set(FIRST_HOSTS, &hosts.join(" "))?;
         self.keys()?.ok_or_else(|| anyhow!("the new keys are missing"))
+    }
+
+    /// Whether the keys were made for this host, and have begun no cluster yet.
+    pub(super) fn is_new_for(&self, host: &str) -> bool {
+        self.get(FIRST_HOSTS).is_some_and(|hosts| hosts.split(' ').any(|first| first == host))
+    }
+
+    /// From now on, the keys begin no other cluster.
+    pub(super) fn note_used(&mut self) -> Result<()> {
+        let place = env_file::parse(&self.text)?.remove(FIRST_HOSTS).map(|(_, place)| place);
+        let Some((file, place)) = self.file.as_ref().zip(place) else { return Ok(()) };
+
+        let rest = self.text[place.end..].strip_prefix('\n').unwrap_or(&self.text[place.end..]);
+        self.text = format!("{}{rest}", &self.text[..place.start]);
+        self.values.remove(FIRST_HOSTS);
+        settings::save(file, &self.text, Permissions::from_mode(0o600))
     }
 
     /// Replaces the cluster key, in memory. The tokens of clients go on for `grace`.
@@ -183,39 +204,46 @@ impl Secrets {
     /// `.gitignore` has no effect on a file that git already tracks.
     pub(super) fn check_untracked(&self) -> Result<()> {
         let Some(file) = self.file.as_ref().filter(|_| self.is_changed) else { return Ok(()) };
-        let mut git = Command::new("git");
-        git.current_dir(file.parent().unwrap_or(file)).args([
-            "--literal-pathspecs",
-            "ls-files",
-            "--error-unmatch",
-            "--",
-        ]);
         ensure!(
-            !git.args(file.file_name()).output().is_ok_and(|it| it.status.success()),
+            !git::is_tracked(file),
             "git tracks {0}, so your next commit would publish the keys. Run `git rm --cached {0}`, or name another file in `secrets`",
             self.source
         );
         Ok(())
     }
 
-    /// Writes new keys, after it has made git ignore the file.
+    /// Makes git ignore the file, and then writes new keys.
     pub(super) fn save(&self) -> Result<()> {
-        let Some(file) = self.file.as_ref().filter(|_| self.is_changed) else { return Ok(()) };
-        let rules = file.with_file_name(".gitignore");
-        if !Gitignore::new(&rules).0.matched(file, false).is_ignore() {
-            let name = file.file_name().unwrap_or_default().to_string_lossy();
-            let escape = |it: char| "\\*?[ ".contains(it).then_some('\\').into_iter().chain([it]);
-            let rule = format!("\n/{}\n", name.chars().flat_map(escape).collect::<String>());
-            let text = [fs::read(&rules).unwrap_or_default(), rule.into_bytes()].concat();
-            fs::write(&rules, text.trim_ascii_start())
-                .map_err(|error| anyhow!("cannot write {}: {error}", rules.display()))?;
+        let Some(file) = &self.file else { return Ok(()) };
+        // A project without git may get it later. A file that is tracked on purpose, such as an encrypted one, stays so.
+        let is_open = git::is_ignored(file).map_or(self.is_changed, |is_ignored| !is_ignored);
+        if is_open && !git::is_tracked(file) {
+            add_to_gitignore(file)?;
         }
-        settings::save(file, &self.text, Permissions::from_mode(0o600))
+        if self.is_changed {
+            settings::save(file, &self.text, Permissions::from_mode(0o600))
+        } else {
+            Ok(())
+        }
     }
 }
 
+fn add_to_gitignore(file: &Path) -> Result<()> {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let escape = |it: char| "\\*?[ ".contains(it).then_some('\\').into_iter().chain([it]);
+    let rule = format!("\n/{}\n", name.chars().flat_map(escape).collect::<String>());
+
+    let rules = file.with_file_name(".gitignore");
+    let present = fs::read(&rules).unwrap_or_default();
+    if present.ends_with(rule.trim_start().as_bytes()) {
+        return Ok(());
+    }
+    fs::write(&rules, [present, rule.into_bytes()].concat().trim_ascii_start())
+        .map_err(|error| anyhow!("cannot write {}: {error}", rules.display()))
+}
+
 fn values(text: &str) -> Result<BTreeMap<String, Option<String>>> {
-    let own = [CLUSTER_KEY, OLD_CLUSTER_KEY, ARCHIVE_KEY, AUTHORITY_KEY];
+    let own = [CLUSTER_KEY, OLD_CLUSTER_KEY, ARCHIVE_KEY, AUTHORITY_KEY, FIRST_HOSTS];
     let own: Vec<_> = own.into_iter().chain(BUCKET.map(|(name, _)| name)).collect();
     let mut values = BTreeMap::new();
     for (name, (value, _)) in env_file::parse(text)? {
@@ -253,9 +281,15 @@ mod tests {
         let text = "program = ['node']\nhosts = ['a']\nsecrets = 'my [own].env'";
         let settings = Settings::parse(text, &directory.path().join("outrigger.toml")).unwrap();
         fs::write(settings.secrets(), "\u{feff}BANK='a $b'\r\nGONE=").unwrap();
+        // Git, unlike some libraries, takes braces for letters.
+        fs::write(directory.path().join(".gitignore"), "*.{env,log}").unwrap();
+        let mut init = std::process::Command::new("git");
+        assert!(init.arg("init").current_dir(directory.path()).output().unwrap().status.success());
+        assert_eq!(git::is_ignored(&settings.secrets()), Some(false));
+
         let mut secrets = Secrets::read(&settings).unwrap();
         assert!(secrets.keys().unwrap().is_none());
-        let mut made = secrets.make_keys().unwrap();
+        let mut made = secrets.make_keys(&["a"]).unwrap();
         secrets.replace_key(&mut made, Duration::from_mins(1)).unwrap();
         secrets.save().unwrap();
         let mut again = Secrets::read(&settings).unwrap();
@@ -263,8 +297,12 @@ mod tests {
         assert!(read.cluster == made.cluster && read.old_cluster == made.old_cluster);
         assert_eq!(again.variables().collect::<Vec<_>>(), [("BANK", "a $b")]);
         assert!(again.mentions("GONE") && !again.is_changed());
-        let rules = Gitignore::new(directory.path().join(".gitignore")).0;
-        assert!(rules.matched(settings.secrets(), false).is_ignore());
+        assert_eq!(git::is_ignored(&settings.secrets()), Some(true));
+
+        assert!(again.is_new_for("a") && !again.is_new_for("staging"));
+        again.note_used().unwrap();
+        let mut used = Secrets::read(&settings).unwrap();
+        assert!(!used.is_new_for("a") && used.keys().unwrap().is_some());
         assert_eq!(fs::metadata(settings.secrets()).unwrap().permissions().mode() & 0o777, 0o600);
     }
 

@@ -18,7 +18,7 @@ const MAX_BYTES: u64 = 1 << 20;
 const DEFAULT_WATCH: Duration = Duration::from_secs(10);
 /// Settings of a node that `deploy` chooses itself, or on which it relies.
 const OWN_KEYS: &str = "advertise archive archive_credentials archive_key_file bind bootstrap client_auth data_dir executable \
-    http_certificate http_certificate_key http_port gossip_port join key_file key_source load name port_base program raft_port until";
+    http_certificate http_certificate_key http_port gossip_port join key_file key_source load name port_base program raft_port replaces until";
 
 /// The content of the file.
 #[derive(Debug, Deserialize)]
@@ -115,6 +115,10 @@ impl Settings {
             let is_twice = it.hosts[..at].iter().any(|other| other.name() == host.name());
             ensure!(!is_twice, "it lists {} twice", host.name());
         }
+        ensure!(
+            it.secrets.file_name().is_some(),
+            r#"secrets must name a file, such as "production.env""#
+        );
         if let Some(archive) = it.archive() {
             bucket::Address::parse(Path::new(archive))?;
         }
@@ -204,6 +208,7 @@ mod tests {
             ("hosts = [{ ssh = 'a', adress = '10.0.0.1' }]", "address = "),
             ("host = ['a']", "unknown field `host`"),
             ("hosts = ['a']\narchive = '/backups'", "s3://"),
+            ("hosts = ['a']\nsecrets = ''", "must name a file"),
             ("hosts = ['a']\nwatch = 'long'", "must be a time"),
             ("hosts = ['a']\n[node]\nbind = '::'", "[node] has bind"),
         ] {

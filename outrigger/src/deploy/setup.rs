@@ -31,12 +31,15 @@ pub(super) const VARIABLES: &str = "/etc/outrigger/program.env";
 pub(super) const UNWATCHED: &str = "/opt/outrigger/unwatched.json";
 /// The id of the cluster whose archive this host has loaded, and on a second line the moment.
 pub(super) const RESTORED_FROM: &str = "/etc/outrigger/restored-from";
+/// See [`earlier`](super::earlier).
+pub(super) const EARLIER_SECRETS: &str = "/etc/outrigger/earlier-secrets";
 pub(super) const CERTIFICATE: &str = "/etc/outrigger/node.pem";
 pub(super) const CREDENTIALS: &str = "/etc/outrigger/credentials";
 const UNIT: &str = "/etc/systemd/system/outrigger.service";
 const DROP_IN: &str = "/etc/systemd/system/outrigger.service.d/secrets.conf";
 const FLAGS: &str = "/etc/default/outrigger";
-pub(super) const ALL: [&str; 11] = [
+pub(super) const ALL: [&str; 12] = [
+    EARLIER_SECRETS,
     UNWATCHED,
     NODE,
     RESTORED_FROM,
@@ -64,6 +67,9 @@ pub(super) struct Place<'a> {
     pub(super) founding: Option<&'a Founding>,
     /// The checksum of the executable.
     pub(super) outrigger: &'a str,
+    /// The clusters that a restore ends.
+    pub(super) replaces: &'a [String],
+    pub(super) earlier_secrets: &'a str,
 }
 
 /// How the first node begins.
@@ -130,6 +136,7 @@ impl Setup {
         if let Some(Founding { restores: Some(id), until }) = place.founding {
             files.push((RESTORED_FROM, format!("{id}\n{}", until.as_deref().unwrap_or_default())));
         }
+        files.push((EARLIER_SECRETS, place.earlier_secrets.to_owned()));
         files.extend([(CLUSTER_KEY, keys.cluster.to_text()), (CERTIFICATE, certificate)]);
         if settings.archive().is_some() {
             files.push((CREDENTIALS, secrets.credentials()?));
@@ -161,6 +168,10 @@ fn add_start(node: &mut Table, place: &Place<'_>, archive: Option<&str>) {
     if let Some((id, archive)) = restores.as_ref().zip(archive) {
         node.insert("load".to_owned(), format!("{}/{id}", archive.trim_end_matches('/')).into());
         node.extend(until.clone().map(|it| ("until".to_owned(), it.into())));
+        node.extend(
+            (!place.replaces.is_empty())
+                .then(|| ("replaces".to_owned(), place.replaces.to_vec().into())),
+        );
     }
 }
 

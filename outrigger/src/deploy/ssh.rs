@@ -43,6 +43,8 @@ pub(super) fn command() -> Command {
         "-oServerAliveInterval=5",
         "-oServerAliveCountMax=6",
         "-oForwardAgent=no",
+        // `ssh` refuses our command beside one of the user's settings.
+        "-oRemoteCommand=none",
     ]);
     if !io::stdin().is_terminal() {
         ssh.arg("-oBatchMode=yes");

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use protocol::keys::ClusterKeys;
+use protocol::machine::versions::Version;
 
 use super::checks::is_at;
 use super::hosts::{self, Host, each};
@@ -33,7 +34,8 @@ impl Deployment<'_> {
     /// Returns the files that each host should have, by its name.
     pub(super) fn setups(&self) -> Result<BTreeMap<String, Setup>> {
         let of = |(at, host): (usize, &Host)| {
-            let mut names = vec![host.public_name.clone(), host.address.to_string()];
+            let mut names: Vec<_> =
+                host.ssh_name.iter().cloned().chain([host.address.to_string()]).collect();
             names.extend(self.project.settings.names.iter().cloned());
             names.dedup();
             let place = Place {
@@ -52,6 +54,8 @@ impl Deployment<'_> {
                     .filter(|(first, _)| *first == at)
                     .map(|(_, it)| it),
                 outrigger: &host.connection.outrigger,
+                replaces: &self.given.replaces,
+                earlier_secrets: &self.earlier_secrets,
             };
             Ok((host.name.clone(), Setup::of(&self.project, &self.keys, &place, &host.facts)?))
         };
@@ -78,6 +82,7 @@ impl Deployment<'_> {
         self.add_hosts()?;
         self.remove_hosts()?;
         self.record()?;
+        self.note_commit(None);
         each(self.hosts.iter_mut().filter(|it| !it.leaves), |host| {
             host.tell(&Request::Await)?;
             host.tell(&Request::Tidy)?;
@@ -162,7 +167,15 @@ impl Deployment<'_> {
             say(&format!("Wrote the cluster's id to {}. Commit that file", settings.file_name()));
             settings.cluster = id;
         }
-        Ok(())
+        if settings.cluster.is_some() { self.project.secrets.note_used() } else { Ok(()) }
+    }
+
+    /// Lets the log say where a version has come from: this one, or else the running one. A cluster below the level goes on without.
+    pub(super) fn note_commit(&mut self, version: Option<Version>) {
+        let Some(commit) = self.project.commit.clone() else { return };
+        if let Some(host) = self.hosts.iter_mut().find(|it| it.facts.node.is_some() && !it.leaves) {
+            drop(host.tell(&Request::NoteCommit { version, commit }));
+        }
     }
 
     /// Gives the members their files, and restarts those that need it.

@@ -135,6 +135,7 @@ impl Deployment<'_> {
             limit: given.trial_time,
         });
         let switched = tried.and_then(|new: Version| {
+            self.note_commit(Some(new));
             self.offer(&(new, release))?;
             say(&format!("The cluster runs version {new}"));
             Ok(())

@@ -9,7 +9,8 @@ mod waiting;
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ use self::archive::ArchiveArgs;
 use self::config::Config;
 use self::waiting::Waiting;
 use crate::backups::scratch::source_of_load;
+use crate::backups::succession::{self, Replaced};
 use crate::base::error::usage;
 use crate::base::files::real_path;
 use crate::base::output::print_line;
@@ -68,6 +70,10 @@ pub(crate) struct Node {
     /// 2026-05-04T14:30:00Z [default: its end]
     #[arg(long, value_name = "WHEN")]
     until: Option<String>,
+    /// With an archive in a bucket: the id of the old cluster. If that runs or comes back, it then refuses
+    /// writes, and performs no effects. Leave it out for a test
+    #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = succession::cluster_id)]
+    replaces: Vec<String>,
     /// With --load: continue at this index, for clients that cannot read 16 digits. It must be higher than
     /// any index or revision that a client of the old cluster has seen [default: the time in microseconds]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=MAX_FIRST_INDEX))]
@@ -182,22 +188,29 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
     }
     let has_begun = identity::has_started(&directory.join("raft"));
     match &mut node.load {
+        Some(source) if has_begun => {
+            *source = source_of_load(source, (None, &node.programs), &directory, true)?;
+        }
         Some(source) => {
-            if !has_begun && (Archive::is_at(source) || bucket::Address::is_meant(source)) {
+            if Archive::is_at(source) || bucket::Address::is_meant(source) {
                 waiting.set(&format!(
                     "its data, which it reads from the archive {}",
                     source.display()
                 ));
             }
-            *source = source_of_load(
-                source,
-                (given.until.as_deref(), &node.programs),
-                &directory,
-                has_begun,
-            )?;
+            let replaced = Replaced::check(source, &given.replaces)?;
+            if replaced.is_none() {
+                given.archive.warn_of_predecessor(source);
+            }
+            let wanted = (given.until.as_deref(), &node.programs);
+            *source = source_of_load(source, wanted, &directory, false)?;
+            replaced.as_ref().map_or(Ok(()), Replaced::write_notes)?;
         }
         None if has_load => {}
         None if given.until.is_some() && !has_begun => bail!(usage("--until needs --load ARCHIVE")),
+        None if !given.replaces.is_empty() && !has_begun => {
+            bail!(usage("--replaces needs --load ARCHIVE"))
+        }
         None if given.first_index.is_some() && !has_begun => {
             bail!(usage("--first-index needs --load"))
         }
@@ -223,6 +236,7 @@ fn check_arguments(node: &NodeSettings) -> Result<()> {
             "{path} is a file, not a directory. Name the directory of the node first: node DIR -- PROGRAM"
         )));
     }
+    check_owner(&node.dir)?;
     let may_join = node.bootstrap == Bootstrap::IfAllNew;
     // Only at the first start. Later, the node can vote even if its program is missing.
     let is_new = !node.dir.join("raft").exists();
@@ -234,6 +248,20 @@ fn check_arguments(node: &NodeSettings) -> Result<()> {
     UdpSocket::bind((bind, 0))
         .map(drop)
         .map_err(|error| anyhow!("cannot listen on {bind} (--bind): {error}"))
+}
+
+/// The new files would belong to root, and stop the node at its next start as its own user.
+fn check_owner(directory: &Path) -> Result<()> {
+    let owner = directory.join("raft").metadata().map_or(0, |found| found.uid());
+    ensure!(
+        owner == 0 || !rustix::process::geteuid().is_root(),
+        usage(format!(
+            "the files in {0} belong to the user {owner}, who could not use those that root writes. Start the node as that user, \
+             with sudo -u '#{owner}'. To run it as root from now on: chown -R root {0}",
+            directory.display()
+        ))
+    );
+    Ok(())
 }
 
 /// Fills in the defaults that depend on other settings.

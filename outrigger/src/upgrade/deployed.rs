@@ -6,8 +6,8 @@ use anyhow::{Context, Result, ensure};
 use protocol::machine::versions::Version;
 
 use super::comparison::Terms;
-use super::dry_run;
 use super::nodes::Change;
+use super::objection;
 use super::switch::{self, Outcome};
 use crate::supervisor::control::Description;
 use crate::supervisor::readiness;
@@ -28,11 +28,8 @@ pub(crate) async fn try_files(
     let change = read(node).await?;
     let terms =
         Terms { limit: limit.unwrap_or(Terms::default().limit), is_forced, is_of_author: false };
-    if change.old != change.new
-        && let Err(objection) = dry_run::show(node, &change, terms).await
-    {
-        ensure!(is_forced, objection.into_error(change.old));
-        objection.overrule(node, &change).await?;
+    if change.old != change.new {
+        objection::raise_or_pass(node, &change, terms).await?;
     }
     Ok(change.new)
 }

@@ -6,6 +6,7 @@
 //! | [`history`], [`trial`], [`comparison`] | old commands; a version that runs them; both versions side by side |
 //! | [`dry_run`], [`findings`] | the same for tables, on the data that each command has met; what it has found, and has not tried |
 //! | [`differences`], [`waiting`] | groups the answers that differ; tries the timers and effects that wait |
+//! | [`commits`] | whether a version is an old one: by its migrations, and by its commit |
 //! | [`objection`] | why a trial ends an upgrade; `--force` |
 //! | [`proof`] | replays the workflows that wait with the new version |
 //! | [`probe`] | `upgrade --check`, which an orchestrator runs after a start |
@@ -17,6 +18,7 @@
 //! | [`level`] | `outrigger level`, which keeps the way back to the previous Outrigger open |
 
 pub(crate) mod check;
+pub(crate) mod commits;
 mod comparison;
 pub(crate) mod deployed;
 mod differences;
@@ -182,13 +184,11 @@ impl Upgrade {
     async fn switch(&self, found: &mut RunningSupervisor, change: &Change) -> Result<()> {
         if self.recompute {
             comparison::show_recomputed(change).await?;
-        } else if change.old != change.new
-            && let Err(objection) = dry_run::show(&found.description, change, self.terms()).await
-        {
-            if !self.force {
-                return Err(objection.into_error(change.old));
-            }
-            objection.overrule(&found.description, change).await?;
+        } else if change.old != change.new {
+            objection::raise_or_pass(&found.description, change, self.terms()).await?;
+        }
+        if change.old != change.new {
+            commits::tell(&found.description, change, !self.dry_run).await;
         }
         if self.dry_run {
             print("Nothing was changed (--dry-run).\n");

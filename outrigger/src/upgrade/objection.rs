@@ -8,8 +8,10 @@ use protocol::internal::this_user;
 use protocol::machine::versions::Version;
 use raft_client::Options;
 
+use super::comparison::Terms;
 use super::differences::commands;
 use super::nodes::{Change, unusable};
+use super::{commits, dry_run};
 use crate::base::output::print;
 use crate::supervisor::control::Description;
 
@@ -33,10 +35,28 @@ pub(super) enum Objection {
     /// Only with the edition. Each line has something that works today, and would no longer.
     #[error("the new version breaks what works today:\n{0}")]
     Breaks(String),
+    /// Such as `the migration 002_frozen`.
+    #[error("the new version lacks {0}, which the running one has")]
+    Lacks(String),
     #[error("{0}")]
     NoRoom(String),
     #[error("cannot read the old commands of {node}: {reason}")]
     Unreadable { node: String, reason: String },
+}
+
+/// Makes the checks of an upgrade that an operator has asked for. Only `--force` passes an objection.
+pub(super) async fn raise_or_pass(
+    cluster: &Description,
+    change: &Change,
+    terms: Terms,
+) -> Result<()> {
+    let settle = async |outcome: Result<(), Objection>| match outcome {
+        Ok(()) => Ok(()),
+        Err(objection) if terms.is_forced => objection.overrule(cluster, change).await,
+        Err(objection) => Err(objection.into_error(change.old)),
+    };
+    settle(commits::check_migrations(cluster, change).await).await?;
+    settle(Box::pin(dry_run::show(cluster, change, terms)).await).await
 }
 
 impl Objection {
@@ -60,6 +80,10 @@ impl Objection {
                 "{self}The cluster keeps version {old}. If something was renamed, keep its stable name, as \
                  docs/write/refactoring.md shows. If you mean it, `upgrade --force` passes it."
             ),
+            Self::Lacks(_) => anyhow!(
+                "{self}. So its files are probably those of an old branch, and would not know what the tables now hold.\n\
+                 The cluster keeps version {old}. Merge the newer files. If you mean to go back, `upgrade --force` passes it."
+            ),
             Self::NoRoom(_) => anyhow!("{self}. Nothing was changed"),
             Self::Unreadable { .. } => anyhow!("{self}. Nothing was changed. Run `upgrade` again"),
         }
@@ -72,13 +96,13 @@ impl Objection {
             Self::OutOfTime { .. } => Some(format!(
                 "{self}. On this node, run `outrigger upgrade --trial-time 10m`, or `outrigger upgrade --force`"
             )),
-            Self::Workflows(_) | Self::Breaks(_) => Some(self.to_string()),
+            Self::Workflows(_) | Self::Breaks(_) | Self::Lacks(_) => Some(self.to_string()),
             Self::Unusable(_) | Self::NoRoom(_) | Self::Unreadable { .. } => None,
         }
     }
 
     /// Writes into the log who passes this objection.
-    pub(super) async fn overrule(&self, cluster: &Description, change: &Change) -> Result<()> {
+    async fn overrule(&self, cluster: &Description, change: &Change) -> Result<()> {
         let text = self.to_string();
         print(&format!("The dry run objects: {}\n", text.trim_end()));
         let objection = text.lines().next().unwrap_or_default().trim_end_matches(':').to_owned();

@@ -7,6 +7,9 @@ into the volume of the first pod, which loads it from there. A bucket takes the 
 {{- if and .Values.restore.until (not .Values.restore.from) -}}
 {{- fail "restore.until needs restore.from: the name of the archive" -}}
 {{- end -}}
+{{- if and .Values.restore.replaces (not (hasPrefix "s3://" .Values.restore.from)) -}}
+{{- fail "restore.replaces needs restore.from with a bucket" -}}
+{{- end -}}
 {{- if .Values.restore.from -}}
 {{- if not (include "outrigger.seesCluster" .) -}}
 {{- fail "restore.from needs `helm install`: a tool that only renders the chart would restore at each change. Restore with Helm, and then remove `restore` from the values" -}}
@@ -76,6 +79,9 @@ spec:
             - /data/restored
             {{- with .Values.restore.until }}
             - {{ print "--until=" (kindIs "string" . | ternary . (int64 .)) | quote }}
+            {{- end }}
+            {{- with .Values.restore.replaces }}
+            - {{ print "--replaces=" . | quote }}
             {{- end }}
           {{- if $fromBucket }}
           env:

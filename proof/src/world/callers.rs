@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
+use raft::command::Kind;
 use raft::consensus::{Index, NodeId};
 use raft::network::peer_contract::LeaveAnswer;
 use raft::pipeline::backlog::Backlog;
@@ -131,6 +132,10 @@ impl World {
     /// Forwards the request to the leader if this node does not lead. Requests are forwarded only
     /// once.
     fn forward_or_answer(&mut self, slot: usize, origin: Origin, call: Call, reply: Reply) {
+        if let (Call::Submit { kind: Kind::Apply, .. }, Reply::Applied(entry, _)) = (&call, &reply)
+        {
+            self.check_not_fenced(*entry);
+        }
         let may_forward = !matches!(origin, Origin::Peer { .. });
         if let Reply::NotLeader(Some(leader)) = reply
             && may_forward

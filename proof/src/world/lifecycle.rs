@@ -167,6 +167,7 @@ impl World {
         let entries = DigestEntries::new(core, &tail, commits, Autopilot::new(self.plan.policy))
             .with_tick_ms(self.plan.tick / MS)
             .with_first_command_delayed(self.plan.has(Feature::Tables))
+            .with_archiver(self.plan.has(Feature::Fence))
             .after_time(log_time_ms);
         let log = Log {
             worker,

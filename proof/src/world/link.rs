@@ -108,6 +108,7 @@ impl World {
         if let MachineTask::Review(review) = &call.task {
             self.check_review(slot, review);
             self.note_review(slot, review);
+            self.check_no_start_behind_fence(slot, review);
         }
         match call.task {
             MachineTask::Refuse(reason) if reason.starts_with(SWITCHING) => {

@@ -147,7 +147,9 @@ impl Plan {
         self.features.contains(&feature)
             && match feature {
                 Feature::Comparisons => self.has_versions && has_engine,
-                Feature::Tables | Feature::Once | Feature::Brakes => self.has_versions,
+                Feature::Tables | Feature::Once | Feature::Brakes | Feature::Fence => {
+                    self.has_versions
+                }
                 // Its exceptions are those of each copy.
                 Feature::Quarantine => self.has_programs && !self.features.contains(&Feature::Once),
                 // A planted violation would pass the checks of answers by.
@@ -178,7 +180,7 @@ impl Plan {
             Feature::Tables => Self { has_agenda: false, ..self.with_versions() },
             Feature::Once => self.with(Feature::Tables),
             // The fewest clients that a seed draws, because these runs are slow.
-            Feature::Brakes => Self { clients: 8, ..self.with(Feature::Once) },
+            Feature::Brakes | Feature::Fence => Self { clients: 8, ..self.with(Feature::Once) },
             Feature::Quarantine | Feature::Packages => Self { has_programs: true, ..self },
             Feature::Leases => {
                 Self { has_programs: false, has_versions: false, has_agenda: false, ..self }

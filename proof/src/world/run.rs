@@ -133,7 +133,9 @@ impl World {
         if self.plan.has_versions {
             self.at(4 * SECOND, Event::Upgrade);
         }
-        for feature in Feature::ALL.into_iter().chain([Feature::Once, Feature::Brakes]) {
+        for feature in
+            Feature::ALL.into_iter().chain([Feature::Once, Feature::Brakes, Feature::Fence])
+        {
             if self.plan.has(feature) {
                 self.at(4 * SECOND, Event::Feature(feature));
             }

@@ -108,6 +108,10 @@ pub struct ArchiveNote {
     /// The ids of other clusters that have files beside it. Nobody deletes those.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<String>,
+    /// The ids of those that write there, too.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rivals: Vec<String>,
     /// When the node got this note. It sets that itself.
     pub noted_ms: u64,
 }

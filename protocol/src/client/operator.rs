@@ -14,6 +14,7 @@ use super::access::Change;
 use super::archive::ArchiveNote;
 use super::backups::BackupNote;
 use crate::compat::Worded;
+use crate::internal::lineage::{Commit, Succession};
 use crate::machine::timers::{Listing, Selection};
 use crate::machine::versions::Version;
 use crate::wire::{
@@ -30,7 +31,7 @@ pub trait OperatorService {
     async fn call(request: String) -> Worded<String>;
 }
 
-/// A call. All except `Calls`, `Describe`, `Timers`, `Brakes`, `Rollout` and `History` without a limit need the rights of an operator.
+/// A call. All except `Calls`, `Describe`, `Timers`, `Brakes`, `Lineage`, `Rollout` and `History` without a limit need the rights of an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "call", rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -108,6 +109,16 @@ pub enum Request {
     NoteUser { user: String, what: String },
     /// Like `Entries`, for the archiver that this node has started. A leader that stops waits for that one.
     EntriesToArchive { from: u64 },
+    /// Returns the fence, and the commits of the versions. The answer is internal.
+    Lineage,
+    /// An archiver has looked for the note of a successor, which is internal. Returns what `Lineage` returns.
+    NoteSuccessor { note: Option<Succession> },
+    /// Lets the cluster go on in spite of this note. Returns whether the note has stopped it.
+    Overrule { note: String, user: String },
+    /// Writes into the log where a version has come from, unless the log says so already.
+    NoteCommit { version: Version, commit: Commit },
+    /// Tells what is wrong with the machine of this node, if anything. `status` shows that as a warning.
+    NoteHost { warning: Option<String> },
 }
 
 /// What a node whose results differ asks of the leader. It repeats that as long as it is due.

@@ -147,7 +147,10 @@ impl Schedules {
         let backups =
             self.each().map(move |(name, it)| (name, it.warning(now_ms), it.every_s.is_some()));
         let archives = self.archives().map(move |(name, it)| (name, it.warning(now_ms), true));
-        backups.chain(archives).filter_map(|(name, warning, is_repeated)| {
+        let rivals = self.archives().flat_map(|(name, note)| {
+            note.rivals.iter().map(move |rival| prefix(name) + &rival_warning(rival))
+        });
+        let failures = backups.chain(archives).filter_map(|(name, warning, is_repeated)| {
             let mut warning = purpose::text(warning?.as_bytes());
             if warning.len() > WARNING_BYTES {
                 warning.truncate(warning.floor_char_boundary(WARNING_BYTES));
@@ -155,8 +158,17 @@ impl Schedules {
             }
             let end = format!(". If it has ended: outrigger save --forget '{name}'");
             Some(prefix(name) + &warning + if is_repeated || name != UNNAMED { &end } else { "" })
-        })
+        });
+        rivals.chain(failures)
     }
+}
+
+fn rival_warning(rival: &str) -> String {
+    format!(
+        "the cluster {} has written there within the last day, too. If one was restored from the other, both take writes and \
+         perform effects: stop one. To end this warning, move the folder of the stopped one away",
+        safe_name(rival)
+    )
 }
 
 fn too_many() -> String {

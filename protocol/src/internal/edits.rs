@@ -258,6 +258,11 @@ impl Edit {
         )
     }
 
+    /// Whether a cluster that was replaced takes this event. An admin may want a pause before it goes on.
+    pub fn passes_fence(event: &[u8]) -> bool {
+        matches!(Self::decode(event), Some(Self::Pause { .. } | Self::Resume { .. }))
+    }
+
     /// Returns what `outrigger log` shows.
     pub fn words(&self) -> String {
         match self {

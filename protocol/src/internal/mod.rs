@@ -4,6 +4,7 @@ pub mod brakes;
 pub mod edits;
 pub mod functions;
 pub mod later_effects;
+pub mod lineage;
 pub mod live;
 pub mod orders;
 pub mod proof;

@@ -29,7 +29,7 @@ def refusal(reason: str, scope: dict[str, Any]) -> Refused:
         found = msgspec.json.decode(reason, type=dict[str, str])
         name, detail = found["error"], found["detail"]
     except (msgspec.DecodeError, KeyError):  # It comes from the cluster.
-        if reason.startswith(("no room for writes: ", "paused: ")):
+        if reason.startswith(("no room for writes: ", "paused: ", "replaced: ")):
             return Unavailable(reason)
         return (CommandFailed if reason.startswith("not applied: ") else Refused)(reason)
     return named_refusal(name, detail, scope, found.get("attributes", "{}"))

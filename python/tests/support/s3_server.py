@@ -42,6 +42,8 @@ class Server:
         )
         self.requests: list[tuple[str, str]] = []
         self.fault: Fault = lambda *_: None
+        # As Amazon does for a bucket with Object Lock.
+        self.needs_checksums = False
         server = self
 
         class Proxy(BaseHTTPRequestHandler):
@@ -53,6 +55,9 @@ class Server:
                     server.fault(self.command, self.path),
                 )
                 server.requests.append((self.command, self.path))
+                has_checksum = any(it.lower().startswith("x-amz-checksum-") for it in self.headers)
+                if server.needs_checksums and self.command == "PUT" and not has_checksum:
+                    fault = "InvalidRequest"
                 self.close_connection = fault in ("half", "down")
                 if fault == "down":
                     return
@@ -65,7 +70,7 @@ class Server:
                 else:
                     status, body = (
                         503 if fault == "SlowDown" else 403,
-                        f"<Error><Code>{fault}</Code><Quote>{SECRET}</Quote></Error>".encode(),
+                        f"<Error><Code>{fault}</Code><Message>Not for {SECRET}.</Message></Error>".encode(),
                     )
                 self.send_response_only(status)
                 for name, value in headers:
@@ -73,9 +78,10 @@ class Server:
                         self.send_header(name, value)
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
-                self.wfile.write(body[: len(body) // 2] if fault == "half" else body)
+                if self.command != "HEAD":
+                    self.wfile.write(body[: len(body) // 2] if fault == "half" else body)
 
-            do_GET = do_PUT = do_POST = do_DELETE = handle_any
+            do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = handle_any
 
         self.proxy = ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
         self.proxy.handle_error = lambda *_: (
@@ -91,6 +97,9 @@ class Server:
     def write(self, path: str, content: bytes) -> None:
         bucket, name = path.split("/", 1)
         self._client.put_object(bucket, name, io.BytesIO(content), len(content))
+
+    def delete(self, path: str) -> None:
+        self._client.remove_object(*path.split("/", 1))
 
     def files(self, folder: str) -> list[str]:
         bucket, prefix = folder.split("/", 1)

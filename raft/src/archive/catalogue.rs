@@ -76,7 +76,7 @@ impl Catalogue {
         self.0.iter().filter(counts).map(|name| name.last).max()
     }
 
-    pub(super) fn backups(&self) -> impl DoubleEndedIterator<Item = &Name> {
+    pub(crate) fn backups(&self) -> impl DoubleEndedIterator<Item = &Name> {
         self.0.iter().filter(|name| name.kind == Kind::Backup)
     }
 
@@ -135,6 +135,11 @@ impl Catalogue {
             .backups()
             .rfind(|backup| backup.time_ms <= since_ms)
             .map(|it| (it.last, it.time_ms));
+        self.take_before(kept)
+    }
+
+    /// `kept` has the entry and the time of a backup.
+    pub(crate) fn take_before(&mut self, kept: Option<(u64, u64)>) -> Vec<Name> {
         // The backups of an idle cluster have the same entry. The version of each is written after it.
         self.0.extract_if(.., |name| Some((name.last, name.time_ms)) < kept).collect()
     }

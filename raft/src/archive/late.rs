@@ -39,6 +39,7 @@ impl Late {
                 Tagged::Access(change) => Some(Self::Access(change)),
                 Tagged::Results(_)
                 | Tagged::Operation(_)
+                | Tagged::Lineage(_)
                 | Tagged::SqlResult { .. }
                 | Tagged::ResultsBegin {} => None,
             },

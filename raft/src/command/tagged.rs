@@ -8,6 +8,7 @@ use std::fmt;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use protocol::client::access::Change;
+use protocol::internal::lineage;
 use protocol::level::{self, Level};
 use protocol::machine::versions::Version;
 use serde::{Deserialize, Serialize};
@@ -48,6 +49,7 @@ pub(crate) enum Tagged {
     /// Only the leader runs the later commands and events, and each gets a [result](super::ResultPart).
     /// The leader has applied all earlier entries.
     ResultsBegin {},
+    Lineage(lineage::Change),
 }
 
 impl Tagged {
@@ -63,6 +65,7 @@ impl Tagged {
             Self::Operation(_) => level::CALLERS,
             Self::SqlResult { .. } => level::SOUND_TABLES,
             Self::ResultsBegin {} => protocol::internal::RESULTS_LEVEL,
+            Self::Lineage(_) => lineage::LEVEL,
         }
     }
 
@@ -99,6 +102,7 @@ impl fmt::Display for Tagged {
             Self::Void { .. } => f.write_str("the checksums of earlier results are void"),
             Self::ResultsBegin {} => f.write_str("from here on, only the leader runs a command"),
             Self::Access(change) => change.fmt(f),
+            Self::Lineage(change) => change.fmt(f),
             Self::Operation(what) => write!(f, "asks for: {what}"),
             Self::SqlResult { entry, statement, result: Ok(rows) } => {
                 write!(f, "entry {entry} was applied (changed rows: {rows}): {statement}")

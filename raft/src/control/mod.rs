@@ -3,7 +3,7 @@
 //! ```text
 //!  greetings ─▶ Reports ─┐           ┌─ level, upgrade, quarantine,  ─┐            ┌─▶ Proposer ─▶ log
 //!  the core, the clock ──┼─▶ View ─▶ │  divergence, record, timers,   ├─▶ Actions ─┤
-//!  the state machine ────┘           └─ results, quota, health       ─┘            └─▶ the stages
+//!  the state machine ────┘           └─ results, quota, fence, health ┘            └─▶ the stages
 //! ```
 //!
 //! A controller has its own state, reads the [`View`], and adds to the [`Actions`]. It sees neither
@@ -23,6 +23,7 @@ mod condition;
 mod divergence;
 mod effects;
 mod failed_work;
+mod fence;
 mod health;
 mod level;
 mod own_copy;
@@ -76,6 +77,7 @@ pub(crate) struct Controllers {
     pub(crate) results: results::Results,
     pub(crate) timers: timers::Timers,
     pub(crate) quota: quota::Quota,
+    pub(crate) fence: fence::Fence,
     pub(crate) proposer: Proposer,
     /// Whether clients must wait a moment, because results are about to begin.
     pub(crate) awaits_begin: bool,
@@ -86,6 +88,7 @@ pub(crate) struct Controllers {
 impl Controllers {
     pub(crate) fn run(&mut self, view: &View<'_>, turn: Turn) -> Actions {
         let (mut actions, is_housekeeping) = (Actions::default(), turn == Turn::Housekeeping);
+        self.timers.is_stopped = self.fence.run(view, &mut actions);
         if turn == Turn::Effects {
             self.run_timers(view, false, &mut actions);
             self.proposer.select(view, &mut actions.propose);

@@ -35,6 +35,7 @@ const RESTLESS_MS: u64 = 10_000;
 
 /// What this node knows about the agenda as the leader of one term.
 #[derive(Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "each has a cause of its own")]
 pub(crate) struct Timers {
     term: Term,
     /// An entry, and the agenda after it.
@@ -62,6 +63,8 @@ pub(crate) struct Timers {
     finishing: Vec<watch::Sender<bool>>,
     /// So does this.
     pub(crate) failed_work: FailedWork,
+    /// Whether [the fence](super::fence) lets no effect start. It is set before each run.
+    pub(super) is_stopped: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -112,8 +115,8 @@ impl Timers {
         let is_in_charge = view.is_in_charge() && !copy.is_loading;
         // The agenda ends with a switch to a version that has none.
         if !is_in_charge || self.term != term || !copy.has_agenda && self.asked.is_some() {
-            let Self { finishing, failed_work, .. } = std::mem::take(self);
-            *self = Self { term, finishing, failed_work, ..Self::default() };
+            let Self { finishing, failed_work, is_stopped, .. } = std::mem::take(self);
+            *self = Self { term, finishing, failed_work, is_stopped, ..Self::default() };
         }
         self.finishing.retain(|caller| !caller.is_closed());
         for caller in &self.finishing {
@@ -232,7 +235,7 @@ impl Timers {
         });
         let has_session = view.now_ms() >= last.running_ms + EXPIRY_INTERVAL_MS
             && view.sessions.first_deadline_ms().is_some_and(|at_ms| at_ms < time_ms);
-        has_timer || has_session
+        (has_timer || has_session) && !view.is_fenced()
     }
 
     fn review(&mut self, view: &View<'_>, attachment: u64, actions: &mut Actions) {
@@ -274,7 +277,8 @@ impl Timers {
                 .is_some_and(|it| it.stops_effect(name) || it.resumed_at > view.copy.applied.0)
         };
         self.effects.restrain(view.sessions.holds_effects(), is_paused);
-        let may_act = view.has_events() && !view.is_draining && self.finishing.is_empty();
+        let may_act =
+            view.has_events() && !view.is_draining && self.finishing.is_empty() && !self.is_stopped;
         self.round.take_if(|round| !may_act || steady_ms > round.began_steady_ms + ROUND_MS);
         if may_act && self.round.is_none() && !self.effects.due(view.now_ms()).is_empty() {
             self.round = Some(Round { id: None, began_steady_ms: steady_ms, is_confirmed: false });

@@ -2,6 +2,7 @@
 
 use protocol::compat::Capabilities;
 use protocol::internal::brakes::Brakes;
+use protocol::internal::lineage::Lineage;
 use protocol::machine::agenda;
 
 use super::clock::Clock;
@@ -10,7 +11,7 @@ use super::reports::{Reports, Said};
 use crate::consensus::{NodeId, Raft, RoleName, Status, Term};
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
-use crate::session::Sessions;
+use crate::session::{Sessions, fence};
 
 /// A warning about something that is over stays for this long.
 pub(super) const HOUR_MS: u64 = 3_600_000;
@@ -68,6 +69,15 @@ impl View<'_> {
     /// `None` until results have begun.
     pub(super) fn brakes(&self) -> Option<&Brakes> {
         self.sessions.resolution().map(|it| &it.brakes)
+    }
+
+    pub(super) fn lineage(&self) -> &Lineage {
+        fence::lineage(self.sessions)
+    }
+
+    /// Whether a restore has replaced this cluster.
+    pub(super) fn is_fenced(&self) -> bool {
+        self.lineage().fence.is_some()
     }
 
     pub(super) fn has_events(&self) -> bool {

@@ -20,6 +20,7 @@
 //!
 //! Snapshots contain the table as a [`SessionTable`].
 
+pub(crate) mod fence;
 mod proofs;
 mod resolution;
 mod results;
@@ -222,6 +223,8 @@ impl Sessions {
             self.table.resolution.get_or_insert_with(|| Resolution::begin(index));
         } else if let Tagged::Access(change) = entry {
             Arc::make_mut(&mut self.table.access).fold(index.0, change);
+        } else if let Tagged::Lineage(change) = entry {
+            Arc::make_mut(&mut self.table.lineage).fold(change);
         }
     }
 
@@ -361,6 +364,9 @@ impl Sessions {
             Kind::Resume => {
                 self.table.holds_effects = false;
                 Verdict::Noted
+            }
+            Kind::Apply if let Some(refusal) = fence::refusal(self, command) => {
+                Verdict::Refused(refusal)
             }
             Kind::Apply if command.session == 0 => Verdict::Apply,
             Kind::Apply => self.fold_numbered(index, command),
@@ -617,6 +623,11 @@ impl Sessions {
 
 /// Whether this command gets [`Verdict::Apply`] if it is the entry after the last one of the table.
 pub(crate) fn would_apply(sessions: &Sessions, command: &Command) -> bool {
+    sessions.table.lineage.fence.is_none() && is_new_command(sessions, command)
+}
+
+/// Whether this is a command that its session has not had, and would take.
+fn is_new_command(sessions: &Sessions, command: &Command) -> bool {
     let (table, session) = (&sessions.table, command.session);
     let fits = |it: &Arc<Session>| it.would_apply(command, table.time_ms);
     command.kind == Kind::Apply && (session == 0 || table.open.get(&session).is_some_and(fits))

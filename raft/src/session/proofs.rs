@@ -54,6 +54,7 @@ impl Proofs {
             }
             Tagged::Access(_)
             | Tagged::Operation(_)
+            | Tagged::Lineage(_)
             | Tagged::SqlResult { .. }
             | Tagged::ResultsBegin {} => {}
         }

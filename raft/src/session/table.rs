@@ -2,7 +2,7 @@
 //!
 //! | offset | bytes | content |
 //! |---|---|---|
-//! | 0 | 2 | version: 9 once results have begun, else 8 once access has changed, else 7 with proofs, else 6 while effects are held, else 5 with versions of a program, else 3 at level 0, else 4 |
+//! | 0 | 2 | version: 10 with a lineage, else 9 once results have begun, else 8 once access has changed, else 7 with proofs, else 6 while effects are held, else 5 with versions of a program, else 3 at level 0, else 4 |
 //! | 2 | 8 | last entry in the table |
 //! | 10 | 8 | log time, milliseconds since 1970 |
 //! | 18 | 4 | number of sessions |
@@ -22,7 +22,9 @@
 //! | … | 4 | length of the [`Access`]; from version 8 on |
 //! | … | … | the access, as JSON |
 //! | … | 4 | length of the [resolution](super::resolution); from version 9 on |
-//! | … | … | the resolution, as JSON |
+//! | … | … | the resolution, as JSON; from version 10 on, it can be `null` |
+//! | … | 4 | length of the [`Lineage`]; from version 10 on |
+//! | … | … | the lineage, as JSON |
 //!
 //! A session:
 //!
@@ -56,6 +58,7 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes};
 use protocol::client::access::Access;
 use protocol::client::{CommandId, Outcome, SESSION_WINDOW};
+use protocol::internal::lineage::Lineage;
 use protocol::level::Level;
 use protocol::machine::versions::Version;
 
@@ -67,7 +70,8 @@ use super::{MAX_REMEMBERED_COMMANDS, MAX_SESSIONS, MAX_TTL_MS};
 use crate::consensus::{Index, SnapshotMeta};
 use crate::sorted_queue::SortedQueue;
 
-const VERSION: u16 = 9;
+const VERSION: u16 = 10;
+const WITHOUT_LINEAGE: u16 = 9;
 const WITHOUT_RESULTS: u16 = 8;
 const WITHOUT_ACCESS: u16 = 7;
 const WITHOUT_PROOFS: u16 = 6;
@@ -104,6 +108,7 @@ pub struct SessionTable {
     /// It never goes back, also not with a restore.
     pub(crate) access: Arc<Access>,
     pub(super) resolution: Option<Resolution>,
+    pub(super) lineage: Arc<Lineage>,
 }
 
 /// Summary of a session table, from its first bytes.
@@ -180,10 +185,20 @@ impl SessionTable {
         })
     }
 
-    /// Returns a table up to this entry. Only log time, level, state machine, access and resolution stay.
+    /// Returns a table up to this entry. Only log time, level, state machine, access, resolution and lineage stay.
     pub(crate) fn without_sessions(self, last_index: Index) -> Self {
-        let Self { time_ms, machine, raises, access, resolution, .. } = self.up_to(last_index);
-        Self { last_index, time_ms, machine, raises, access, resolution, ..Self::default() }
+        let Self { time_ms, machine, raises, access, resolution, lineage, .. } =
+            self.up_to(last_index);
+        Self {
+            last_index,
+            time_ms,
+            machine,
+            raises,
+            access,
+            resolution,
+            lineage,
+            ..Self::default()
+        }
     }
 
     /// Returns the table for a log that ends at `last`. If the table is newer, drops the sessions,
@@ -227,7 +242,8 @@ impl SessionTable {
         let mut buffer = Vec::new();
         // The level decides, not this program: every member must be able to install the snapshot.
         let version = match (self.level(), self.switches.newest()) {
-            _ if self.resolution.is_some() => VERSION,
+            _ if *self.lineage != Lineage::default() => VERSION,
+            _ if self.resolution.is_some() => WITHOUT_LINEAGE,
             _ if self.access.changed_at > 0 => WITHOUT_RESULTS,
             _ if self.proofs != Proofs::default() => WITHOUT_ACCESS,
             // A loaded cluster begins with this node alone.
@@ -268,6 +284,9 @@ impl SessionTable {
         }
         if version > WITHOUT_RESULTS {
             put_json(&mut buffer, &self.resolution);
+        }
+        if version > WITHOUT_LINEAGE {
+            put_json(&mut buffer, &self.lineage);
         }
         buffer
     }
@@ -446,15 +465,28 @@ impl Decoder<'_> {
             self.table.access = access.ok_or(self.reader.malformed("not the access"))?;
         }
         if self.version > WITHOUT_RESULTS {
+            self.read_resolution()?;
+        }
+        if self.version > WITHOUT_LINEAGE {
             let length = self.reader.count()?;
-            let resolution = serde_json::from_slice(self.reader.take(length)?).ok();
-            self.table.resolution =
-                resolution.filter(|it: &Resolution| it.fits(self.table.last_index));
-            self.reader.require(self.table.resolution.is_some(), "not the resolution")?;
+            let lineage = serde_json::from_slice(self.reader.take(length)?).ok();
+            let lineage = lineage.filter(|it: &Arc<Lineage>| **it != Lineage::default());
+            self.table.lineage = lineage.ok_or(self.reader.malformed("not the lineage"))?;
         }
         let at_end = self.reader.offset == self.reader.bytes.len();
         self.reader.require(at_end, "there is data after the end")?;
         Ok(self.table)
+    }
+
+    fn read_resolution(&mut self) -> Result<(), SessionTableError> {
+        let length = self.reader.count()?;
+        let fits = |read: &Option<Resolution>| match read {
+            Some(resolution) => resolution.fits(self.table.last_index),
+            None => self.version > WITHOUT_LINEAGE,
+        };
+        let read = serde_json::from_slice(self.reader.take(length)?).ok().filter(fits);
+        self.table.resolution = read.ok_or(self.reader.malformed("not the resolution"))?;
+        Ok(())
     }
 
     fn read_raises(&mut self) -> Result<(), SessionTableError> {

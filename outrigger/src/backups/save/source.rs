@@ -13,6 +13,7 @@ use protocol::client::backups::BackupNote;
 use protocol::client::health::{MonitorServiceClient, Topic, connect_monitor};
 use protocol::client::operator::{CallError, Operator, Request};
 use protocol::client::schedules::{Schedules, safe_name};
+use protocol::internal::lineage::{Lineage, Succession};
 use protocol::large_file::{self, Paced};
 use protocol::settings::environment;
 use protocol::token::Token;
@@ -180,6 +181,15 @@ impl Source {
             .iter()
             .filter_map(|it| runtime.block_on(tell(it)).ok().flatten())
             .max_by_key(|it| it.noted_ms)
+    }
+
+    /// Tells the leader what a look for the note of a successor has found.
+    pub(super) fn note_successor(&self, note: Option<&Succession>) -> Result<Lineage> {
+        let leader = self.by_progress()?.into_iter().next().ok_or_else(|| anyhow!(NO_ANSWER))?;
+        let request = Request::NoteSuccessor { note: note.cloned() };
+        runtime()?.block_on(async {
+            Ok(self.operator(&leader).await?.call(&request, CONNECT_LIMIT).await?)
+        })
     }
 
     /// Returns when a backup of this schedule has last passed its trial, as far as the leader knows.

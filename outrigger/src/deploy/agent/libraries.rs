@@ -1,17 +1,17 @@
 //! Installs the libraries of a lock. A library can run code while it is installed, so a user without rights does that.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Read};
 use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use anyhow::{Result, anyhow, ensure};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 
+use super::interpreter::{fits, made_with};
 use super::{PATH, Unfinished, command, last_lines, locked, run, trees};
 use crate::base::output::print;
 use crate::deploy::messages::{Libraries, Runtime};
@@ -20,7 +20,7 @@ use crate::deploy::setup::LIBRARIES;
 
 const USER: &str = "outrigger-build";
 /// A virtual environment cannot be renamed, so this file says that it is complete.
-const COMPLETE: &str = ".complete";
+pub(super) const COMPLETE: &str = ".complete";
 const HOME: &str = ".home";
 
 struct Installer<'a> {
@@ -30,28 +30,11 @@ struct Installer<'a> {
     group: u32,
 }
 
-/// Returns the text of [`COMPLETE`]: an interpreter, and the version of it that libraries depend on.
-fn made_with(interpreter: &str) -> String {
-    static KNOWN: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
-    let ask = if interpreter == "node" {
-        ["-p", "process.versions.modules"]
-    } else {
-        ["-Sc", "import sys; print(sys.version_info[:2])"]
-    };
-    let version =
-        || format!("{interpreter} {}", run(&mut command(interpreter, &ask)).unwrap_or_default());
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
-    known.entry(interpreter.to_owned()).or_insert_with(version).clone()
-}
-
 /// After an upgrade of the host's interpreter, its libraries must be installed again.
 pub(super) fn installed() -> Vec<String> {
-    let fits = |text: String| {
-        text.split_once(' ').is_some_and(|(interpreter, _)| made_with(interpreter) == text)
-    };
     let items = fs::read_dir(LIBRARIES).into_iter().flatten().flatten();
     items
-        .filter(|it| fs::read_to_string(it.path().join(COMPLETE)).is_ok_and(fits))
+        .filter(|it| fs::read_to_string(it.path().join(COMPLETE)).is_ok_and(|text| fits(&text)))
         .filter_map(|it| it.file_name().into_string().ok())
         .collect()
 }

@@ -3,10 +3,12 @@
 //! | module | content |
 //! |---|---|
 //! | [`trees`], [`libraries`] | the directories in `/opt/outrigger` |
+//! | [`interpreter`] | whether the libraries still fit the host; the node itself runs this check |
 //! | [`service`] | the files of the setup, and systemd |
 //! | [`node`] | asks the running node, and offers it a release |
 //! | [`probes`] | whether the host can run a node: programs, room, ports and bucket |
 
+mod interpreter;
 mod libraries;
 mod node;
 mod probes;
@@ -26,6 +28,7 @@ use rustix::fs::Mode;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 
+pub(crate) use self::interpreter::watch_interpreter;
 use super::messages::{ANSWER_PREFIX, Facts, Failure, Request, SILENCE};
 use super::setup::UNWATCHED;
 use crate::base::output::print;
@@ -102,9 +105,10 @@ impl Agent {
         match request {
             Request::Lock { holder } => return Ok(json!(self.lock(&holder)?)),
             Request::Look => return Ok(json!(Facts { node: node::look(), ..service::look()? })),
-            Request::ListBucket { archive, credentials, ends } => {
-                return Ok(json!(probes::list_bucket(&archive, &credentials, ends)?));
-            }
+            Request::TryBucket(access) => return Ok(json!(probes::try_bucket(&access)?)),
+            Request::ListBucket(access) => return Ok(json!(probes::list_bucket(&access)?)),
+            Request::Lineage => return Ok(json!(node::lineage())),
+            Request::NoteCommit { version, commit } => node::note_commit(version, commit)?,
             Request::Begin(tree) => return Ok(json!(self.incoming.begin(tree)?)),
             Request::Try { release, is_forced, limit } => {
                 return Ok(json!(node::try_release(&self.unfinished, &release, is_forced, limit)?));
@@ -114,7 +118,8 @@ impl Agent {
             }
             Request::Functions => return Ok(json!(node::functions()?)),
             Request::Run(arguments) => return Ok(json!(node::run_command(&arguments)?)),
-            Request::Check { runtime, node_settings, needed_bytes } => {
+            Request::Check { runtime, node_settings, needed_bytes, address } => {
+                probes::check_address(address)?;
                 probes::check(&runtime, &node_settings, needed_bytes)?;
             }
             Request::Listen { address } => self.listeners = Some(probes::Listeners::at(address)?),

@@ -10,6 +10,7 @@ use protocol::client::health;
 use protocol::client::operator::{Operator, Request};
 use protocol::compat::Fault;
 use protocol::internal::functions::Functions;
+use protocol::internal::lineage::{Commit, Lineage, Succession};
 use protocol::machine::versions::Version;
 use raft_client::{Client, Options};
 use serde::de::DeserializeOwned;
@@ -20,6 +21,7 @@ use crate::base::waiting::{pause, runtime};
 use crate::deploy::messages::Running;
 use crate::deploy::setup::{CURRENT, DATA, EXECUTABLE, NODE};
 use crate::supervisor::control::{self, ControlError, Description};
+use crate::upgrade::commits::Past;
 use crate::upgrade::deployed;
 use crate::upgrade::nodes::within;
 
@@ -61,7 +63,7 @@ pub(super) fn look() -> Option<Running> {
     })
 }
 
-fn call<T: DeserializeOwned>(request: &Request) -> Result<T> {
+pub(super) fn call<T: DeserializeOwned>(request: &Request) -> Result<T> {
     let Options { endpoints, credentials, .. } = find()?.client_options();
     let endpoint = endpoints.first().context("the supervisor has no node")?;
     runtime()?.block_on(async {
@@ -78,6 +80,19 @@ pub(super) fn functions() -> Result<Option<Functions>> {
         "its program does not tell the numbers of its functions. See `outrigger status --all --remote`"
     );
     Ok(numbers)
+}
+
+/// A node of an earlier release knows neither.
+pub(super) fn lineage() -> (Option<Succession>, Past) {
+    let lineage: Lineage = call(&Request::Lineage).unwrap_or_default();
+    let brakes = call(&Request::Brakes).unwrap_or_default();
+    let past = Past::of(&lineage, &brakes, look().and_then(|it| it.version));
+    (lineage.fence, past)
+}
+
+pub(super) fn note_commit(version: Option<Version>, commit: Commit) -> Result<()> {
+    let version = version.or_else(|| look()?.version).context("the cluster has no version")?;
+    call(&Request::NoteCommit { version, commit })
 }
 
 pub(super) fn run_command(arguments: &[String]) -> Result<String> {

@@ -1,6 +1,5 @@
-//! Whether a host can run a node. Nothing here changes the host.
+//! Whether a host can run a node. Nothing here changes the host, or leaves a file in the bucket.
 
-use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
@@ -11,13 +10,13 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use bucket::{Address, Bucket, Secrets};
-use protocol::client::archive::Point;
 use protocol::client::overview::size_text;
 use tempfile::NamedTempFile;
 
 use super::{command, run};
 use crate::backups::places;
-use crate::deploy::messages::Runtime;
+use crate::backups::succession::Folders;
+use crate::deploy::messages::{BucketAccess, Runtime};
 use crate::deploy::setup::DATA;
 
 const GOSSIP_PORT: u16 = 6000;
@@ -85,19 +84,47 @@ fn private_file(text: &str) -> Result<NamedTempFile> {
     Ok(file)
 }
 
-pub(super) fn list_bucket(
-    archive: &str,
-    credentials: &str,
-    ends: bool,
-) -> Result<BTreeMap<String, Option<Point>>> {
-    let file = private_file(credentials)?;
-    let secrets = Secrets { key_file: None, credentials: Some(file.path().to_owned()) };
-    let bucket = Bucket::open(Address::parse(Path::new(archive))?, secrets)?;
-    let with_end = |id: String| {
-        let files = ends.then(|| places::catalogue_of(&bucket.within(&id)?)).transpose()?;
-        Ok((id, files.and_then(|it| Some(it.spans().pop()?.1))))
+/// A node keeps the address of its first deployment.
+pub(super) fn check_address(address: IpAddr) -> Result<()> {
+    UdpSocket::bind((address, 0)).map(drop).map_err(|error| {
+        anyhow!(
+            r#"it does not have the address {address} ({error}). Name the one at which the other hosts reach it now: {{ ssh = "…", address = "10.0.0.1" }}"#
+        )
+    })
+}
+
+fn in_bucket<T>(access: &BucketAccess, work: impl FnOnce(&Bucket) -> Result<T>) -> Result<T> {
+    let credentials = private_file(&access.credentials)?;
+    let keys = private_file(&access.keys)?;
+    let secrets = Secrets {
+        key_file: Some(keys.path().to_owned()),
+        credentials: Some(credentials.path().to_owned()),
     };
-    places::clusters_in(&bucket)?.into_iter().map(with_end).collect()
+    work(&Bucket::open(Address::parse(Path::new(&access.address))?, secrets)?)
+}
+
+pub(super) fn try_bucket(access: &BucketAccess) -> Result<Vec<String>> {
+    in_bucket(access, |bucket| {
+        let clusters = places::clusters_in(bucket)?;
+        let name = format!("probe-{:016x}", rand::random::<u64>());
+        let failed = |verb, error| anyhow!("cannot {verb} a file in {}: {error}", bucket.address());
+
+        bucket
+            .put(&name, name.as_bytes(), name.len() as u64)
+            .map_err(|error| failed("write", error))?;
+        let read = bucket.read_note(&name).map_err(|error| failed("read", error));
+        let deleted = bucket.delete([name.clone()]).map_err(|error| failed("delete", error));
+        ensure!(
+            read? == Some(name.into_bytes()),
+            "{} has taken a file, but does not give it back",
+            bucket.address()
+        );
+        deleted.map(|()| clusters)
+    })
+}
+
+pub(super) fn list_bucket(access: &BucketAccess) -> Result<Folders> {
+    in_bucket(access, Folders::below)
 }
 
 /// Stands in for a node. Dropping it frees the ports.

@@ -18,6 +18,7 @@ use tracing::{info, warn};
 use super::waiting::Waiting;
 use crate::backups::places::{self, CREDENTIALS_VARIABLE};
 use crate::backups::save::LAST_UPLOAD;
+use crate::backups::succession;
 use crate::base::error::usage;
 use crate::base::shell::invoked_as;
 use crate::base::waiting::pause;
@@ -84,6 +85,17 @@ impl ArchiveArgs {
         places::secrets().keys().and_then(|it| it.check()).map_err(usage)
     }
 
+    /// A restore into the prefix of its source is seldom a test.
+    pub(super) fn warn_of_predecessor(&self, source: &Path) {
+        let own = self.archive.as_deref().and_then(|place| bucket::Address::parse(place).ok());
+        let Ok((prefix, id)) = succession::prefix_of(source) else { return };
+        if own.as_ref() == Some(prefix.address())
+            && let Some(id) = id.or_else(|| places::clusters_in(&prefix).ok()?.pop())
+        {
+            warn!("{}", succession::not_replaced(&id));
+        }
+    }
+
     /// A node never restores by itself, because the old machine may still be alive. But it must not begin empty, either.
     pub(super) fn look_before_founding(&self, waiting: &mut Waiting) -> Result<()> {
         let Some(place) = &self.archive else { return Ok(()) };
@@ -103,14 +115,14 @@ impl ArchiveArgs {
             pause(RETRY);
         };
         let address = bucket.address();
-        let source = match &ids[..] {
+        let id = match &ids[..] {
             [] => return Ok(()),
-            [id] => format!("{address}/{id}"),
-            _ => format!("{address}/ID"),
+            [id] => id,
+            _ => "ID",
         };
         bail!(usage(format!(
             "this node is empty, but its bucket has an archive, so it begins no new cluster:\n{}\nIf the old cluster is gone for good, \
-             start the node once with: {} node … --load {source}\nIf it still runs, --join it. For a new cluster, name another prefix",
+             start the node once with: {} node … --load {address}/{id} --replaces {id}\nIf it still runs, --join it. For a new cluster, name another prefix",
             places::ends_of(&bucket, &ids)?,
             invoked_as(),
         )))

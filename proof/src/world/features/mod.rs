@@ -13,10 +13,12 @@
 //! | `once` | each run gives another result, but clients, rows and effects show only the one that the log has |
 //! | `imports` | in a third of those clusters: the rows of an import become visible once, and together |
 //! | `brakes` | nothing runs while it is paused, and all work ends afterwards; a version that was rolled back stays away |
+//! | `fence` | a cluster that a restore has replaced applies no command and starts no effect, until an admin overrules that |
 
 mod brakes;
 mod comparisons;
 mod exceptions;
+mod fence;
 mod imports;
 mod leases;
 mod once;
@@ -62,6 +64,8 @@ pub enum Feature {
     Once,
     /// Like `once`, and an operator pauses functions and rolls versions back. No seed draws this either.
     Brakes,
+    /// Like `once`, and restores replace the cluster, which an admin overrules. No seed draws this either.
+    Fence,
 }
 
 impl Feature {
@@ -87,6 +91,7 @@ impl Feature {
             Self::Tables => tables::COUNTERS,
             Self::Once => once::COUNTERS,
             Self::Brakes => brakes::COUNTERS,
+            Self::Fence => fence::COUNTERS,
         }
     }
 }
@@ -101,6 +106,7 @@ pub struct Features {
     pub once: once::Once,
     imports: imports::Imports,
     pub brakes: brakes::Brakes,
+    fence: fence::Fence,
     rng: Rng,
 }
 
@@ -115,6 +121,7 @@ impl Features {
             once: once::Once::new(seed),
             imports: imports::Imports::default(),
             brakes: brakes::Brakes::new(seed),
+            fence: fence::Fence::default(),
             rng: stream(seed, "features"),
         }
     }
@@ -132,6 +139,7 @@ impl World {
             Feature::Leases => self.use_leases(),
             Feature::Once => self.exercise_once(),
             Feature::Brakes => self.exercise_brakes(),
+            Feature::Fence => self.exercise_fence(),
             Feature::Packages => self.exercise_packages(),
             Feature::RecentReads if self.is_fault_due(15) => self.fault_cut_off_two(),
             Feature::Comparisons | Feature::Room | Feature::RecentReads | Feature::Tables => {}

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use protocol::client::Outcome as Said;
+use protocol::internal::lineage::Change;
 use protocol::machine::{Applied, CommandResult};
 use raft::command::HEADER_BYTES;
 use raft::consensus::{Index, Term};
@@ -78,6 +79,7 @@ enum Tagged {
     Void {},
     #[serde(rename = "results-begin")]
     ResultsBegin {},
+    Lineage(Change),
 }
 
 /// Removes the place of the state from the answer to a query, and returns it.
@@ -194,6 +196,7 @@ impl World {
             }
             Tagged::Unproven {} => panic!("entry {entry} ends the checks of a sound program"),
             Tagged::ResultsBegin {} => {}
+            Tagged::Lineage(change) => self.follow_lineage(entry, one.term, change),
             Tagged::Void {} => {
                 assert!(answers.may_recompute, "entry {entry} voids marks, but nobody has asked");
                 answers.recomputed_at = self.now;

@@ -6,6 +6,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use protocol::client::{NO_ROOM, QueryError, SubmitError};
 use protocol::internal::brakes::PAUSED;
+use protocol::internal::lineage::is_replaced;
 use protocol::kv::json::with_bytes;
 use protocol::machine::tables::{Refusal, UNKNOWN_NAME};
 use serde::Serialize;
@@ -51,6 +52,7 @@ kinds! {
     OutsideWindow = 409 Refused "outside-window" "The sequence number is outside of the session's window";
     AlreadyAcknowledged = 409 Unknown "already-acknowledged" "The client has acknowledged this sequence number before";
     SequenceReused = 409 Refused "sequence-reused" "The sequence number belongs to another command";
+    Replaced = 409 Refused "replaced" "A restore has replaced this cluster";
     SessionExpired = 410 Unknown "session-expired" "The session is unknown or expired";
     TooLarge = 413 Refused "too-large" "The body is too large";
     NotTheLeader = 421 Refused "not-the-leader" "This node is not the leader";
@@ -293,6 +295,7 @@ pub(super) fn submit_problem(error: &SubmitError, forward: bool) -> Problem {
         SubmitError::CommittedNotApplied { .. } => Kind::CommittedNotApplied,
         SubmitError::Unknown { .. } => Kind::Unknown,
         SubmitError::Refused { .. } if error.is_sequence_reused() => Kind::SequenceReused,
+        SubmitError::Refused { .. } if is_replaced(error) => Kind::Replaced,
         SubmitError::Refused { .. } if error.is_no_room() => Kind::OverQuota,
         SubmitError::Refused { .. } if error.is_not_allowed() => Kind::NotAllowed,
         SubmitError::Refused { .. } => Kind::RefusedByMachine,

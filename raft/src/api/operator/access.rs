@@ -218,7 +218,7 @@ impl OperatorServer {
     }
 
     /// All these entries can be written twice.
-    async fn record(&self, due: Instant, entry: Tagged) -> Result<u64, SubmitError> {
+    pub(super) async fn record(&self, due: Instant, entry: Tagged) -> Result<u64, SubmitError> {
         loop {
             let error = match self.record_locally(due, entry.clone()).await {
                 Ok((index, _)) => return Ok(index.0),

@@ -21,7 +21,7 @@ use tokio::time::sleep;
 use super::access::shortened;
 use super::error::{CallError, UNKNOWN, Unbraked};
 use super::functions::{ask_peer, own_functions};
-use super::{OperatorServer, restored};
+use super::{OperatorServer, lineage, restored};
 use crate::api::calls::{ClientServer, write_edit};
 use crate::api::handles::Handles;
 use crate::command::{Command, Kind, Tagged};
@@ -67,6 +67,20 @@ impl Repair<'_> {
             }
             Request::LaterEffects { offset } => {
                 json!(restored::later_effects(&server.shared, offset).await?)
+            }
+            Request::Lineage => json!(lineage::known(&server.shared).await?),
+            Request::NoteSuccessor { note } => {
+                json!(lineage::note_look(&server.shared, note).await?)
+            }
+            Request::Overrule { note, user } => {
+                json!(lineage::overrule(server, self.due, &note, &self.named(&user)).await?)
+            }
+            Request::NoteCommit { version, commit } => {
+                json!(lineage::note_commit(server, self.due, version, &commit).await?)
+            }
+            Request::NoteHost { warning } => {
+                server.shared.reports.host_warning.send_replace(warning.as_deref().map(one_line));
+                Value::Null
             }
             Request::NoteUser { user, what } => {
                 if server.signature().is_none() {

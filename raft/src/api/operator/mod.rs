@@ -20,6 +20,7 @@ mod brakes;
 mod data;
 mod error;
 mod functions;
+mod lineage;
 mod monitor;
 mod operations;
 mod overview;

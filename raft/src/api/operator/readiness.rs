@@ -18,7 +18,7 @@ use protocol::internal::brakes::Brakes;
 use protocol::wall_clock_ms;
 
 use super::error::CallError;
-use super::{OperatorServer, brakes, functions, restored};
+use super::{OperatorServer, brakes, functions, lineage, restored};
 use crate::pipeline::ask;
 use crate::pipeline::digest_entries::{Condition, ExtraEvent, Verdicts};
 
@@ -106,6 +106,9 @@ impl OperatorServer {
             checks.insert(0, Check::needed("level", condition.halt.clone()));
         }
         let is_ready_without_quota = checks.iter().all(|it| !it.is_needed || it.failure.is_none());
+        if let Some(fence) = &lineage::known(&self.shared).await.ok()?.fence {
+            checks.push(Check::needed("fence", Some(fence.reason())));
+        }
         if let Some(reason) = &condition.no_room {
             checks.push(Check::needed("room", Some(format!("{NO_ROOM}{reason}"))));
         }
@@ -114,6 +117,7 @@ impl OperatorServer {
             |text: &&String| condition.no_room.as_ref().is_none_or(|it| !it.contains(*text));
         warnings.extend(reports.room.borrow().warnings.iter().filter(is_new).cloned());
         warnings.extend(reports.history.borrow().warning.clone());
+        warnings.extend(reports.host_warning.borrow().clone());
         let expiries = self.shared.node.gate.expiries.report();
         warnings.extend(expiries.warnings.iter().map(|it| it.text.clone()));
         // The later ones can quote the errors of a program.

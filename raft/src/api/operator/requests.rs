@@ -39,6 +39,7 @@ impl OperatorService for OperatorServer {
                 | Request::Describe { .. }
                 | Request::Timers { .. }
                 | Request::Brakes
+                | Request::Lineage
                 | Request::History { limit_mib: None }
         );
         let needed = if only_reads { Role::Read } else { Role::Admin };

@@ -12,7 +12,7 @@ use crate::consensus::{NodeId, Proposal, ProposalId, RoleName};
 use crate::control::OwnEntry;
 use crate::pipeline::StageError;
 use crate::pipeline::pending::Waiting;
-use crate::session::{CommandId, checksum};
+use crate::session::{CommandId, checksum, fence};
 
 impl DigestEntries {
     pub(super) fn admit(
@@ -36,6 +36,12 @@ impl DigestEntries {
             Err(refusal) => return waiting.answer(Err(refusal)),
         };
         let command = Command { kind, time_ms, session, sequence, acked_below, body };
+        // Only a leader that has seen all earlier terms knows that no entry has overruled the fence.
+        if let Some(refusal) = fence::refusal(&self.commits.sessions, &command)
+            && self.view().1.is_in_charge()
+        {
+            return waiting.answer(Err(refusal.into()));
+        }
         let payload = command.encode_in(caller, &mut self.payloads);
         proposals.push(self.proposal(payload, waiting));
     }

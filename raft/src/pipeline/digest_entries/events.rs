@@ -9,6 +9,7 @@ use protocol::client::health::Comparison;
 use protocol::client::operator::Plea;
 use protocol::compat::Worded;
 use protocol::internal::brakes::Brakes;
+use protocol::internal::lineage::{Lineage, Succession};
 use protocol::machine::agenda::{Agenda, Position};
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::Listing;
@@ -274,6 +275,12 @@ pub enum ExtraEvent {
     Access(Reply<(Arc<Access>, bool)>),
     /// Gets the pauses and the rollbacks, and the newest version.
     Brakes(Reply<(Brakes, Option<Version>)>),
+    /// Gets the fence, and the commits of the versions.
+    #[doc(hidden)]
+    Lineage(Reply<Arc<Lineage>>),
+    /// An archiver has looked for the note of a successor.
+    #[doc(hidden)]
+    Looked(Option<Box<Succession>>),
     /// Lets the leader perform the effect with this id, although effects are held.
     ReleaseEffect(String, EffectsReply),
     /// The sessions drop the results that they keep for the entries up to this one.

@@ -12,6 +12,7 @@ use crate::membership::starts::Starts;
 use crate::peer::leaving::LEAVE_REQUEST_INTERVAL;
 use crate::pipeline::digest_commits::{self, DigestCommits, Passed};
 use crate::pipeline::digest_entries::DigestEntries;
+use crate::process::drain::ARCHIVER_VARIABLE;
 use crate::process::replay::scratch_time_ms;
 use crate::process::tasks::in_ms;
 use crate::session::SessionTable;
@@ -58,6 +59,7 @@ pub(super) fn build(
     entries_stage(config, node, restored, commits)
         .with_level_hold(holds_level)
         .with_first_command_delayed(true)
+        .with_archiver(std::env::var_os(ARCHIVER_VARIABLE).is_some())
         .with_memory(starts, start_over::differences(&config.data_dir))
         .with_ports(in_ms(config.request_timeout), etcd_url)
         .after_time(log_time_ms)

@@ -114,6 +114,25 @@ impl Matcher<'_> {
         Ok(None)
     }
 
+    /// A whole dump has the rows of some tables of extensions, such as `cron.job`, but not their definitions.
+    fn without_definition(&mut self, full: &str, no_types: SourceError) -> Result<(), SourceError> {
+        let name = full.rsplit('.').next().unwrap_or(full);
+        let is_named = [full, name].map(|it| self.choices.leaves_out(it)).contains(&true);
+        let is_other = |only: &String| only != full && !only.eq_ignore_ascii_case(name);
+        if is_named || self.choices.table.as_ref().is_some_and(is_other) {
+            return Ok(());
+        }
+
+        // The rows of a table of the program, or of its partition, are surely wanted.
+        if self.catalog.tables.is_empty() || find_table(self.schema, name)?.is_some() {
+            return Err(no_types);
+        }
+        Err(SourceError::Refused(format!(
+            "the dump has rows for {full}, but no definition, as for the table of an extension. \
+             Leave it out with --without {full}, or dump without --data-only"
+        )))
+    }
+
     /// Returns `None` for rows that are left out.
     fn block(&mut self, head: &Head) -> Result<Option<Block>, SourceError> {
         let no_types = || {
@@ -122,7 +141,9 @@ impl Matcher<'_> {
                 head.table
             ))
         };
-        let table = self.catalog.tables.get(&head.table).ok_or_else(no_types)?;
+        let Some(table) = self.catalog.tables.get(&head.table) else {
+            return self.without_definition(&head.table, no_types()).map(|()| None);
+        };
         let Some(shape) = self.target(&head.table)? else {
             let root = self.catalog.ancestry(&head.table).last().map_or(table, |it| it.1);
             return lacks_table(&root.name, true, self.notes).map(|()| None);

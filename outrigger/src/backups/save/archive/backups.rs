@@ -9,9 +9,11 @@ use protocol::client::log::Moment;
 use protocol::client::overview::size_text;
 use protocol::internal::empty_in_steps;
 use protocol::machine::KV_TYPE;
+use protocol::wall_clock_ms;
 use raft::archive::NewFile;
 
-use super::Archiver;
+use super::retention::Rule;
+use super::{Archiver, DEFAULT_EVERY};
 use crate::backups::places;
 use crate::backups::save::source::{self, Source};
 use crate::backups::save::{Save, Saved};
@@ -64,8 +66,21 @@ impl Archiver {
         Ok(format!("up to entry {index}{size}, saved to {}", self.target.place()))
     }
 
+    /// `None` while nothing may be deleted. A successor may still need the archive of a cluster that it has replaced.
+    fn rule_for_deleting(&self) -> Option<Rule> {
+        let progress = self.progress();
+        let keep_for = if self.target.is_bucket() {
+            progress.agreed_keep_for.filter(|_| progress.is_replaced == Some(false))?
+        } else {
+            self.save.keep_for
+        };
+        let now_ms = wall_clock_ms().min(progress.complete.time_ms);
+        Some(Rule { keep_for, every: self.save.every.unwrap_or(DEFAULT_EVERY), now_ms })
+    }
+
     pub(super) fn delete_old(&self) {
-        let failure = self.target.delete_old(self.save.keep_for).err().map(|it| it.to_string());
+        let Some(rule) = self.rule_for_deleting() else { return };
+        let failure = self.target.delete_old(rule).err().map(|it| it.to_string());
         let before = std::mem::replace(&mut self.progress().undeleted, failure.clone());
         if let (None, Some(failure)) = (before, failure) {
             eprint_line(&format!("outrigger: {failure}"));
@@ -143,7 +158,9 @@ impl Archiver {
         self.wait_for_entries(index);
         let stored = self.target.store(file);
         empty_in_steps(copy.path());
-        Ok((Saved { index, bytes: stored? }, plain_bytes))
+        let bytes = stored?;
+        self.progress().has_lost_backup = false;
+        Ok((Saved { index, bytes }, plain_bytes))
     }
 
     /// Restores the backup of this entry, and the entry before it.

@@ -2,13 +2,17 @@
 //!
 //! Four threads share it, so that neither a large backup nor a silent node delays the entries: one
 //! follows the leader's log, one makes and tries backups, one lists the files, and one tells the nodes what can be restored.
+//! A fifth one [watches](watch) a bucket.
 
 mod backup_loop;
 mod backups;
 mod ending;
 mod entries;
+mod neighbours;
 mod of_node;
+mod retention;
 mod target;
+mod watch;
 
 use std::convert::Infallible;
 use std::process::ExitCode;
@@ -17,15 +21,17 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
-use protocol::client::archive::Point;
+use protocol::client::archive::{ArchiveNote, Point};
 use protocol::client::schedules::safe_name;
 use protocol::compat::Capabilities;
 use protocol::machine::versions::Version;
 use protocol::wall_clock_ms;
 use raft::archive::{Catalogue, Link, Origin};
+use raft::internal::backups_in;
 
 pub(super) use self::ending::Ending;
 pub(crate) use self::ending::LAST_UPLOAD;
+use self::neighbours::Neighbours;
 pub(super) use self::of_node::run_while_leading;
 use self::target::Target;
 use super::Save;
@@ -37,6 +43,8 @@ use crate::base::waiting::pause;
 pub(super) const DEFAULT_EVERY: Duration = Duration::from_hours(1);
 /// A bucket bills each backup, so they also follow the growth of the log. It is listed as seldom.
 pub(super) const EVERY_IN_BUCKET: Duration = Duration::from_hours(24);
+/// Time between two looks at the other clusters and archivers in a bucket.
+const NEIGHBOUR_INTERVAL: Duration = Duration::from_mins(10);
 const NOTE_INTERVAL: Duration = Duration::from_secs(5);
 /// A new cluster with tables raises its level within this time. One that holds its level does not.
 const NEW_CLUSTER_PATIENCE: Duration = Duration::from_secs(10);
@@ -77,6 +85,16 @@ struct Progress {
     undeleted: Option<String>,
     /// The other clusters beside the archive.
     others: Vec<String>,
+    /// Those of them that still write.
+    rivals: Vec<String>,
+    /// Why the last look of the watch has failed.
+    unwatched: Option<String>,
+    /// Whether a restore has ended this cluster. `None` while that is not known.
+    is_replaced: Option<bool>,
+    /// How long the archivers of a bucket keep its files. `None` while that is not known.
+    agreed_keep_for: Option<Duration>,
+    /// Somebody has deleted the newest backup, and no other one has followed yet.
+    has_lost_backup: bool,
 }
 
 /// Returns only with an error that a restart would not cure.
@@ -165,12 +183,15 @@ fn keep(save: &Arc<Save>) -> Result<Infallible> {
     let (cluster, progress) = (progress.origin.cluster, Mutex::new(progress));
     let archiver = Arc::new(Archiver { save: Arc::clone(save), target, cluster, progress });
     let (ended, end) = mpsc::sync_channel(1);
-    let works: [Work; 4] = [
+    let mut works: Vec<Work> = vec![
         Box::new(|it| it.follow(collected)),
         Box::new(backup_loop::make_backups),
         Box::new(|it| it.keep_listing()),
         Box::new(|it| it.tell_nodes()),
     ];
+    if let Some(folder) = archiver.target.folder().cloned() {
+        works.push(Box::new(move |it| it.keep_watching(&folder)));
+    }
     for work in works {
         let (archiver, ended) = (Arc::clone(&archiver), ended.clone());
         thread::Builder::new().spawn(move || {
@@ -213,8 +234,8 @@ impl Archiver {
         bail!(reasons.join("\n"))
     }
 
-    /// Notices files that are gone. Returns the other clusters beside the archive.
-    fn list(&self) -> Result<Vec<String>> {
+    /// Notices files that are gone.
+    fn list(&self) -> Result<()> {
         self.target.list_again()?;
         let has_decisions = self.target.files().has_recent_decisions();
         let mut progress = self.progress();
@@ -222,36 +243,68 @@ impl Archiver {
         progress.needs_backup |= !std::mem::replace(&mut progress.is_listed, true)
             && self.target.is_bucket()
             && has_decisions;
-        drop(progress);
-        self.target.others()
+        Ok(())
+    }
+
+    fn look_at_neighbours(&self, neighbours: &mut Neighbours) -> Result<()> {
+        let Some(prefix) = self.target.prefix() else { return Ok(()) };
+        neighbours.look(prefix, &format!("{:032x}", self.cluster))?;
+
+        let first_backup =
+            backups_in(&self.target.files()).first().map(|name| name.point().time_ms);
+        let mut progress = self.progress();
+        progress.others = neighbours.ids();
+        progress.rivals = neighbours.rivals(first_backup.unwrap_or_else(wall_clock_ms));
+        Ok(())
     }
 
     fn keep_listing(&self) -> ! {
+        let is_bucket = self.target.is_bucket();
+        let mut neighbours = Neighbours::default();
+        let mut listed_at = None::<Instant>;
         loop {
-            let (began, listed) = (Instant::now(), self.list());
-            let next = match listed {
+            let began = Instant::now();
+            let is_due = !is_bucket || listed_at.is_none_or(|at| at.elapsed() >= EVERY_IN_BUCKET);
+            let listed =
+                if is_due { self.list().map(|()| listed_at = Some(began)) } else { Ok(()) };
+            let looked = listed.and_then(|()| self.look_at_neighbours(&mut neighbours));
+
+            let next = match looked {
                 Err(_) => NOTE_INTERVAL,
-                Ok(_) if self.target.is_bucket() => EVERY_IN_BUCKET,
-                Ok(_) => NOTE_INTERVAL.max(began.elapsed() * LISTING_SHARE),
+                Ok(()) if is_bucket => NEIGHBOUR_INTERVAL,
+                Ok(()) => NOTE_INTERVAL.max(began.elapsed() * LISTING_SHARE),
             };
-            {
-                let mut progress = self.progress();
-                progress.unlisted = listed.as_ref().err().map(ToString::to_string);
-                progress.others = listed.unwrap_or_default();
-            }
+            self.progress().unlisted = looked.err().map(|error| error.to_string());
             pause(next);
         }
     }
 
+    /// Returns what the nodes are told.
+    fn note(&self) -> ArchiveNote {
+        let complete = self.progress().complete;
+        let mut note = self.target.files().note(complete);
+
+        let progress = self.progress();
+        let lost =
+            progress.has_lost_backup.then(|| "somebody has deleted its newest backup".to_owned());
+        let problems = [
+            &progress.problem,
+            &progress.unlisted,
+            &lost,
+            &progress.unwatched,
+            &progress.undeleted,
+        ];
+        note.problem = problems.into_iter().flatten().next().cloned();
+        note.others.clone_from(&progress.others);
+        if progress.is_replaced != Some(true) {
+            note.rivals.clone_from(&progress.rivals);
+        }
+        note
+    }
+
     fn tell_nodes(&self) -> ! {
         loop {
-            let (complete, problem, others) = {
-                let it = self.progress();
-                let problem = it.problem.iter().chain(&it.unlisted).chain(&it.undeleted).next();
-                (it.complete, problem.cloned(), it.others.clone())
-            };
-            let mut note = self.target.files().note(complete);
-            (note.problem, note.others) = (problem, others);
+            let note = self.note();
             // If the first backup fails, `run` decides whether that leaves a warning.
             let is_news = note.span.is_some() || self.save.of_node;
             let next = match note.span {

@@ -9,10 +9,11 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, ensure};
 use bucket::Bucket;
 use protocol::internal::empty_in_steps;
-use protocol::wall_clock_ms;
-use raft::archive::{Archive, Catalogue, NewFile};
+use raft::archive::{Archive, Catalogue, Name, NewFile};
+use raft::internal::{backups_in, take_before};
 use tempfile::{NamedTempFile, TempDir};
 
+use super::retention::Rule;
 use crate::backups::places;
 use crate::backups::save::output::{Output, Pipe};
 use crate::backups::save::{Save, schedule};
@@ -74,12 +75,13 @@ impl Target {
         places::archive_in(folder.clone(), files)
     }
 
-    /// Returns the ids of the other clusters that have files beside it.
-    pub(super) fn others(&self) -> Result<Vec<String>> {
-        let Way::Bucket(prefix, folder) = &self.way else { return Ok(Vec::new()) };
-        let (mut all, own) = (places::clusters_in(prefix)?, folder.address().to_string());
-        all.retain(|id| !own.ends_with(id));
-        Ok(all)
+    pub(super) fn prefix(&self) -> Option<&Bucket> {
+        if let Way::Bucket(prefix, _) = &self.way { Some(prefix) } else { None }
+    }
+
+    /// That of the cluster, in a bucket.
+    pub(super) fn folder(&self) -> Option<&Bucket> {
+        if let Way::Bucket(_, folder) = &self.way { Some(folder) } else { None }
     }
 
     pub(super) fn is_pipe(&self) -> bool {
@@ -157,15 +159,17 @@ impl Target {
         }
     }
 
-    /// Deletes what no moment of the last `keep` needs. Behind a pipe, somebody else does that.
-    pub(super) fn delete_old(&self, keep: Duration) -> Result<()> {
-        let since_ms =
-            wall_clock_ms().saturating_sub(keep.as_millis().try_into().unwrap_or(u64::MAX));
+    /// Deletes what the rule does not need. Behind a pipe, somebody else does that.
+    pub(super) fn delete_old(&self, rule: Rule) -> Result<()> {
         let unneeded = if self.is_pipe() {
-            self.files().forget_before(since_ms);
+            self.files().forget_before(rule.since_ms());
             Catalogue::of(&self.directory).unwrap_or_default().take_unneeded(u64::MAX)
         } else {
-            self.files().take_unneeded(since_ms)
+            let mut files = self.files();
+            let backups = backups_in(&files);
+            let points: Vec<_> = backups.iter().map(Name::point).collect();
+            let oldest = rule.oldest_needed(&points);
+            oldest.map(|at| take_before(&mut files, backups[at])).unwrap_or_default()
         };
         if let Way::Bucket(_, folder) = &self.way {
             let deleted = folder.delete(unneeded.iter().map(ToString::to_string));

@@ -109,6 +109,7 @@ fn bad_dump_names_its_line_and_its_cause_and_writes_nothing() {
         (good.replace("alembic_version", "other"), "--without other"),
         (dump(&format!("{audit}{COPY}")), "--without audit.orders"),
         (dump("SELECT pg_catalog.lo_create('7');\n"), "large objects"),
+        (dump("COPY cron.job (id) FROM stdin;\n1\n\\.\n"), "--without cron.job"),
         (dump("DELETE FROM public.orders;\n"), "would not run it"),
         (dump(&INSERTS.replace("NULL", "now()")), "does not write rows in this way"),
         (good.replace("database dump\n", "database cluster dump\n"), "all databases"),

@@ -1,0 +1,104 @@
+//! Looks once a minute at what others can do to a bucket: leave the note of a successor, or delete the newest backup.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, anyhow, ensure};
+use bucket::Bucket;
+use protocol::internal::lineage::{LEVEL, Lineage};
+use raft::internal::backups_in;
+
+use super::{Archiver, NEIGHBOUR_INTERVAL, NOTE_INTERVAL, retention};
+use crate::backups::succession::{self, NOTE};
+use crate::base::output::eprint_line;
+use crate::base::waiting::pause;
+
+const INTERVAL: Duration = Duration::from_mins(1);
+/// Effects wait about as long as these take. A bucket that stays down is then asked at the usual interval.
+const QUICK_TRIES: u32 = 6;
+/// The leader writes the entry of the fence within this time.
+const FENCE_TIME: Duration = Duration::from_secs(1);
+
+impl Archiver {
+    pub(super) fn keep_watching(&self, folder: &Bucket) -> ! {
+        let mut failures = 0;
+        let mut agreed_at = None;
+        loop {
+            let successor = self.look_for_successor(folder);
+            let files = self
+                .agree_on_keeping(folder, &mut agreed_at)
+                .and_then(|()| self.look_for_backup(folder));
+            let problem = successor.and(files).err().map(|error| error.to_string());
+
+            failures = if problem.is_some() { failures + 1 } else { 0 };
+            if let Some(problem) = problem.as_ref().filter(|_| failures == 1) {
+                eprint_line(&format!("warning: {problem}"));
+            }
+            self.progress().unwatched = problem;
+            pause(if (1..=QUICK_TRIES).contains(&failures) { NOTE_INTERVAL } else { INTERVAL });
+        }
+    }
+
+    fn look_for_successor(&self, folder: &Bucket) -> Result<()> {
+        let found = succession::read_note(folder, &format!("{:032x}", self.cluster));
+        let note = found.inspect_err(|_| self.progress().is_replaced = None)?;
+        let tell = || self.save.source.find()?.note_successor(note.as_ref());
+        if note.is_some() {
+            self.progress().is_replaced = Some(true);
+        }
+
+        let mut lineage = match tell() {
+            // Nodes of an earlier release have no fence.
+            Err(_) if note.is_none() && !self.save.of_node => Lineage::default(),
+            told => told?,
+        };
+        if let Some(note) = &note {
+            if lineage.is_overruled(note) {
+                // So the other clusters, and the next restore, see that this one runs.
+                folder
+                    .delete([NOTE.to_owned()])
+                    .map_err(|error| anyhow!("cannot delete the overruled note: {error}"))?;
+            } else if lineage.fence.is_none() {
+                pause(FENCE_TIME);
+                lineage = tell()?;
+                ensure!(
+                    lineage.fence.is_some() || lineage.is_overruled(note),
+                    "a restore has replaced this cluster. Its leader performs no effects, but only from level {LEVEL} on does it refuse writes"
+                );
+                eprint_line(&format!("warning: {}", note.reason()));
+            }
+        }
+        self.progress().is_replaced = Some(lineage.fence.is_some());
+        Ok(())
+    }
+
+    fn agree_on_keeping(&self, folder: &Bucket, agreed_at: &mut Option<Instant>) -> Result<()> {
+        if agreed_at.is_none_or(|at| at.elapsed() >= NEIGHBOUR_INTERVAL) {
+            let keep_for = retention::agree(folder, self.save.keep_for, self.save.of_node)?;
+            self.progress().agreed_keep_for = Some(keep_for);
+            *agreed_at = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    /// The listing shows what is left, and the loop of the backups then makes a new one.
+    fn look_for_backup(&self, folder: &Bucket) -> Result<()> {
+        let is_listed = self.progress().is_listed;
+        let Some(name) = backups_in(&self.target.files()).pop().filter(|_| is_listed) else {
+            return Ok(());
+        };
+        let place = folder.address();
+
+        if !folder
+            .has(&name.to_string())
+            .map_err(|error| anyhow!("cannot find the newest backup in {place}: {error}"))?
+        {
+            eprint_line(&format!(
+                "warning: somebody has deleted the newest backup in {place}, so the archive lacks earlier moments"
+            ));
+            self.progress().has_lost_backup = true;
+            self.target.list_again()?;
+            self.progress().needs_backup = true;
+        }
+        Ok(())
+    }
+}

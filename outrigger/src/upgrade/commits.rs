@@ -1,0 +1,165 @@
+//! Keeps an old version from coming back by mistake: by its migrations, and by what git knows about its commit.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Result;
+use protocol::client::operator::{Operator, Request};
+use protocol::internal::brakes::Brakes;
+use protocol::internal::lineage::{Commit, Lineage};
+use protocol::machine::versions::Version;
+use raft_client::Options;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::nodes::{Change, Node};
+use super::objection::Objection;
+use crate::base::git;
+use crate::base::output::print;
+use crate::supervisor::control::Description;
+
+/// A node may have to start a version.
+const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+
+/// The commits that a new one is compared with.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Past {
+    running: Option<Commit>,
+    rolled_back: Vec<Commit>,
+}
+
+impl Past {
+    pub(crate) fn of(lineage: &Lineage, brakes: &Brakes, running: Option<Version>) -> Self {
+        let commit_of = |version: &Version| lineage.commit_of(*version).cloned();
+        Self {
+            running: running.as_ref().and_then(commit_of),
+            rolled_back: brakes.barred.iter().filter_map(commit_of).collect(),
+        }
+    }
+
+    /// Returns a sentence unless the new commit is the running one, or follows it.
+    pub(crate) fn doubt(&self, directory: &Path, new: &Commit) -> Option<String> {
+        let is_same = |old: &Commit| old.id == new.id && !old.has_changes && !new.has_changes;
+        if self.rolled_back.iter().any(is_same) {
+            return Some("this commit was rolled back".to_owned());
+        }
+
+        let running = self.running.as_ref()?;
+        let relation = match git::is_ancestor(directory, running, new) {
+            Some(true) => return None,
+            Some(false) if git::is_ancestor(directory, new, running) == Some(true) => {
+                "is older than"
+            }
+            Some(false) if !git::is_shallow(directory) => "is on another branch than",
+            Some(false) | None => {
+                return Some(format!(
+                    "this clone lacks the history of the running {running}, so this commit may be older. Fetch it to compare them"
+                ));
+            }
+        };
+        Some(format!("this commit {relation} the running {running}"))
+    }
+}
+
+async fn ask<T: DeserializeOwned>(
+    cluster: &Description,
+    node: &Node,
+    request: &Request,
+) -> Result<T> {
+    let Options { credentials, timeout, .. } = cluster.client_options();
+    let endpoint = node.description.endpoint();
+    let node = Operator::connect(&endpoint, credentials.as_ref(), 0, timeout).await?;
+    Ok(node.call(request, ANSWER_LIMIT).await?)
+}
+
+/// Objects to a version that lacks a migration of the running one. After `rollback --force`, both can lack some.
+pub(super) async fn check_migrations(
+    cluster: &Description,
+    change: &Change,
+) -> Result<(), Objection> {
+    let has_tables =
+        |node: &&Node| state_machine::bytes_of_tables(&node.description.directory).is_some();
+    let nodes = change.nodes.iter().filter(has_tables);
+    let Some(node) = nodes.max_by_key(|node| node.status.applied_index) else { return Ok(()) };
+    // A version with a new migration gives no answer, and the dry run tells why any other one gives none.
+    let lacking = async |version| {
+        ask::<Vec<String>>(cluster, node, &Request::TryVersion { version })
+            .await
+            .unwrap_or_default()
+    };
+
+    let mut lost = lacking(change.new).await;
+    if !lost.is_empty() {
+        let known = lacking(change.old).await;
+        lost.retain(|what| !known.contains(what));
+    }
+    if lost.is_empty() { Ok(()) } else { Err(Objection::Lacks(lost.join(", "))) }
+}
+
+/// Returns the directory of the program's main file, if git tracks that.
+fn tracked_directory(node: &Node) -> Option<PathBuf> {
+    let directory = node.description.working_directory.as_deref()?;
+    let mut files = node.description.program.iter().map(|word| directory.join(word));
+    let main = files.find(|file| file.is_file() && git::is_tracked(file))?;
+    main.parent().map(Path::to_owned)
+}
+
+/// Prints where the new files come from. With `is_noted`, the log says so, too.
+pub(super) async fn tell(cluster: &Description, change: &Change, is_noted: bool) {
+    let Some(node) = change.nodes.first() else { return };
+    let Some(directory) = tracked_directory(node) else { return };
+    let Some(commit) = git::commit_in(&directory) else { return };
+
+    print(&format!("Version {} is {commit}.\n", change.new));
+    let lineage = ask(cluster, node, &Request::Lineage).await.unwrap_or_default();
+    let brakes = ask(cluster, node, &Request::Brakes).await.unwrap_or_default();
+    if let Some(doubt) = Past::of(&lineage, &brakes, Some(change.old)).doubt(&directory, &commit) {
+        print(&format!("warning: {doubt}\n"));
+    }
+    if is_noted {
+        // A cluster below the level goes on without.
+        drop(ask::<()>(cluster, node, &Request::NoteCommit { version: change.new, commit }).await);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn commit_that_does_not_follow_the_running_one_is_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = folder.path();
+        let commit_after = |script: &str| {
+            let identity =
+                "git() { command git -c user.name=Tester -c user.email=t@localhost \"$@\"; }";
+            let mut shell = Command::new("sh");
+            shell.current_dir(directory).arg("-ec").arg(format!("{identity}; {script}"));
+            assert!(shell.output().unwrap().status.success(), "{script}");
+            git::commit_in(directory)
+        };
+        assert_eq!(commit_after("echo 1 >app"), None);
+        let first = commit_after("git init; git add app; git commit -m 1").unwrap();
+        let second = commit_after("echo 2 >app; git commit -am 2").unwrap();
+        let other =
+            commit_after("git checkout -b other HEAD~; echo 3 >app; git commit -am 3").unwrap();
+        let changed = commit_after("echo 4 >app").unwrap();
+        assert!(changed.to_string().ends_with("by Tester, with changes that were not committed"));
+
+        let unknown = Commit { id: "a".repeat(40), ..first.clone() };
+        for (running, new, expected) in [
+            (&first, &second, ""),
+            (&other, &changed, ""),
+            (&second, &first, "is older than"),
+            (&first, &other, "was rolled back"),
+            (&second, &changed, "on another branch"),
+            (&unknown, &second, "lacks the history"),
+        ] {
+            let past = Past { running: Some(running.clone()), rolled_back: vec![other.clone()] };
+            let doubt = past.doubt(directory, new).unwrap_or_default();
+            assert!(doubt.contains(expected) && doubt.is_empty() == expected.is_empty(), "{doubt}");
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! Where a service comes from, and what has come after it: the commit of each version, and the cluster that has replaced this one.
+//!
+//! A restore with `--replaces` leaves a [note](Succession) in the archive of the old cluster. When the old leader finds it, an entry
+//! raises the *fence*: the cluster refuses writes, and performs no effects. Snapshots contain [`Lineage`] as JSON, so a new field needs a default.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::client::SubmitError;
+use crate::client::log::utc;
+use crate::level::Level;
+use crate::machine::failure::one_line;
+use crate::machine::versions::Version;
+
+/// The log has a [`Change`] from this level on.
+pub const LEVEL: Level = 14;
+/// Begins the answer to a write behind the fence.
+const REPLACED: &str = "replaced: ";
+/// So many commits, and so many overruled notes, are remembered.
+const MAX_KEPT: usize = 64;
+const MAX_TEXT_BYTES: usize = 200;
+const SHOWN_DIGITS: usize = 10;
+
+/// What the log has decided.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Lineage {
+    /// The note that stops this cluster.
+    pub fence: Option<Succession>,
+    /// The ids of the notes that stop it no longer.
+    pub overruled: Vec<String>,
+    /// The oldest first.
+    pub commits: Vec<(Version, Commit)>,
+}
+
+/// The note of a restore.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Succession {
+    /// Drawn for each restore.
+    pub id: String,
+    /// The cluster that it ends. So a copy of the note ends no other one.
+    pub cluster: String,
+    /// Who has restored, and on which machine.
+    pub user: String,
+    /// By the clock of that machine.
+    pub time_ms: u64,
+}
+
+/// What git has said about the files of a version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Commit {
+    /// In hexadecimal.
+    pub id: String,
+    /// The author's name.
+    pub author: String,
+    /// Whether the files differed from the commit.
+    pub has_changes: bool,
+}
+
+/// An entry of the log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Change {
+    /// The leader has found this note.
+    Fence(Succession),
+    /// An admin lets the cluster go on in spite of one note.
+    Overrule {
+        /// Its id.
+        note: String,
+        /// The admin.
+        user: String,
+    },
+    /// A version was made from this commit.
+    Commit(Version, Commit),
+}
+
+/// Returns a text of a client as the log and a terminal can take it.
+pub fn safe(text: &str) -> String {
+    let text = &text[..text.floor_char_boundary(MAX_TEXT_BYTES)];
+    one_line(&text.replace(char::is_control, " "))
+}
+
+fn keep_newest<T>(all: &mut Vec<T>) {
+    all.drain(..all.len().saturating_sub(MAX_KEPT));
+}
+
+impl Lineage {
+    /// Follows a committed entry.
+    pub fn fold(&mut self, change: &Change) {
+        match change {
+            Change::Fence(note) if self.is_overruled(note) => {}
+            Change::Fence(note) => self.fence = Some(note.clone()),
+            Change::Overrule { note, .. } => {
+                self.fence.take_if(|fence| fence.id == *note);
+                self.overruled.push(note.clone());
+                keep_newest(&mut self.overruled);
+            }
+            Change::Commit(version, commit) => {
+                self.commits.retain(|(known, _)| known != version);
+                self.commits.push((*version, commit.clone()));
+                keep_newest(&mut self.commits);
+            }
+        }
+    }
+
+    /// Whether an admin has said that this note does not count.
+    pub fn is_overruled(&self, note: &Succession) -> bool {
+        self.overruled.contains(&note.id)
+    }
+
+    /// Returns where a version has come from.
+    pub fn commit_of(&self, version: Version) -> Option<&Commit> {
+        self.commits.iter().find(|(known, _)| *known == version).map(|(_, commit)| commit)
+    }
+}
+
+impl Succession {
+    /// Returns why the cluster refuses writes, and the way on.
+    pub fn reason(&self) -> String {
+        format!(
+            "{REPLACED}{} has restored this cluster elsewhere at {}, so it takes no writes and performs no effects. \
+             Use the new cluster. If that is gone, and this one is to go on: outrigger resume --overrule {}",
+            safe(&self.user),
+            utc(self.time_ms),
+            safe(&self.id)
+        )
+    }
+
+    /// Returns the answer to a write.
+    pub fn refusal(&self) -> SubmitError {
+        SubmitError::Refused { reason: self.reason() }
+    }
+}
+
+/// Whether this is a [refusal](Succession::refusal) by the fence.
+pub fn is_replaced(error: &SubmitError) -> bool {
+    matches!(error, SubmitError::Refused { reason } if reason.starts_with(REPLACED))
+}
+
+impl fmt::Display for Commit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let id = &self.id[..self.id.floor_char_boundary(SHOWN_DIGITS)];
+        let changes = if self.has_changes { ", with changes that were not committed" } else { "" };
+        write!(f, "commit {} by {}{changes}", safe(id), safe(&self.author))
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Fence(note) => f.write_str(&note.reason()),
+            Self::Overrule { note, user } => {
+                write!(f, "{} overrules the note {} of a restore", safe(user), safe(note))
+            }
+            Self::Commit(version, commit) => write!(f, "version {version} is {commit}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn note(id: &str) -> Succession {
+        Succession { id: id.to_owned(), cluster: "c".to_owned(), user: "u".to_owned(), time_ms: 1 }
+    }
+
+    #[test]
+    fn admin_overrules_only_one_note() {
+        let overrule = |id: &str| Change::Overrule { note: id.to_owned(), user: "u".to_owned() };
+        let mut lineage = Lineage::default();
+        for (change, fence) in [
+            (Change::Fence(note("a")), Some("a")),
+            (overrule("b"), Some("a")),
+            (overrule("a"), None),
+            (Change::Fence(note("a")), None),
+            (Change::Fence(note("c")), Some("c")),
+        ] {
+            lineage.fold(&change);
+            assert_eq!(lineage.fence, fence.map(note), "{change}");
+        }
+    }
+
+    /// Snapshots and logs contain these bytes. Never change them.
+    #[test]
+    fn lineage_keeps_its_json() {
+        let changes = r#"[{"fence":{"id":"a","cluster":"c","user":"u","time_ms":1}},{"overrule":{"note":"b","user":"v"}},{"commit":[3,{"id":"f","author":"w","has_changes":true}]}]"#;
+        let folded = r#"{"fence":{"id":"a","cluster":"c","user":"u","time_ms":1},"overruled":["b"],"commits":[[3,{"id":"f","author":"w","has_changes":true}]]}"#;
+
+        let mut lineage = Lineage::default();
+        for change in serde_json::from_str::<Vec<Change>>(changes).unwrap() {
+            lineage.fold(&change);
+        }
+        assert_eq!(serde_json::to_string(&lineage).unwrap(), folded);
+    }
+}

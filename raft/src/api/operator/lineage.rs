@@ -1,0 +1,84 @@
+//! The calls about the [fence and the commits](protocol::internal::lineage).
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use protocol::client::operation::OperationError;
+use protocol::internal::lineage::{Change, Commit, LEVEL, Lineage, Succession, safe};
+use protocol::level;
+use protocol::machine::versions::Version;
+
+use super::OperatorServer;
+use super::error::CallError;
+use crate::api::calls::ClientServer;
+use crate::api::handles::Handles;
+use crate::command::Tagged;
+use crate::pipeline::ask;
+use crate::pipeline::digest_entries::ExtraEvent;
+
+pub(super) async fn known(node: &Handles) -> Result<Arc<Lineage>, CallError> {
+    ask(&node.extra_events, ExtraEvent::Lineage).await.ok_or(CallError::Stopping)
+}
+
+/// The leader itself writes the entry, so that it tries until that works.
+pub(super) async fn note_look(
+    node: &Handles,
+    note: Option<Succession>,
+) -> Result<Arc<Lineage>, CallError> {
+    let cluster = format!("{:032x}", node.node.cluster().ok_or(CallError::NoCluster)?);
+    if note.as_ref().is_some_and(|note| note.cluster != cluster) {
+        return Err(CallError::Refused("the note is for another cluster".to_owned()));
+    }
+
+    let note = note.map(|it| Box::new(Succession { id: safe(&it.id), user: safe(&it.user), ..it }));
+    let sent = node.extra_events.send(ExtraEvent::Looked(note)).await;
+    sent.map_err(|_closed| CallError::Stopping)?;
+    known(node).await
+}
+
+/// Returns whether this note has stopped the cluster.
+pub(super) async fn overrule(
+    server: &ClientServer,
+    due: Instant,
+    note: &str,
+    user: &str,
+) -> Result<bool, CallError> {
+    let lineage = known(&server.shared).await?;
+    match &lineage.fence {
+        None => Ok(false),
+        Some(fence) if fence.id == note => {
+            let change = Change::Overrule { note: fence.id.clone(), user: safe(user) };
+            tracing::warn!(client = server.who(), "{change}");
+            write(server, due, change).await.map(|()| true)
+        }
+        Some(fence) => {
+            Err(CallError::Refused(format!("another note stops this cluster. {}", fence.reason())))
+        }
+    }
+}
+
+pub(super) async fn note_commit(
+    server: &ClientServer,
+    due: Instant,
+    version: Version,
+    commit: &Commit,
+) -> Result<(), CallError> {
+    let commit = Commit { id: safe(&commit.id), author: safe(&commit.author), ..*commit };
+    if known(&server.shared).await?.commit_of(version) == Some(&commit) {
+        return Ok(());
+    }
+    write(server, due, Change::Commit(version, commit)).await
+}
+
+async fn write(server: &ClientServer, due: Instant, change: Change) -> Result<(), CallError> {
+    server.wait_for_level(due, |level| level >= LEVEL).await;
+    let cluster = server.shared.commits.borrow().level;
+    if cluster < LEVEL {
+        return Err(CallError::Refused(level::lacking(LEVEL, cluster)));
+    }
+
+    let operator = OperatorServer::new(server.clone());
+    let written = Box::pin(operator.record(due, Tagged::Lineage(change))).await;
+    written.map_err(|error| OperationError::Unknown { reason: error.to_string() })?;
+    Ok(())
+}
