@@ -104,6 +104,11 @@ const MAX_MESSAGE_BYTES: usize = 300;
 const UNTRUSTED: &str = "the certificate of the bucket's server is self-signed, or is of an authority that this machine does not trust. \
                          Name a file with it as ca_bundle in the file of the credentials, or in AWS_CA_BUNDLE";
 
+/// Servers have codes of their own for it, such as `SlowDownRead`.
+fn is_overload(status: &str) -> bool {
+    status.starts_with("429") || status.starts_with('5') && !status.starts_with("501")
+}
+
 /// Returns the explanation of the server, with a colon before it.
 fn explanation(message: &str, access: &Access) -> String {
     let message = access.redacted(message).replace(char::is_control, " ");
@@ -120,8 +125,9 @@ impl Error {
             .filter(|it| it.len() < 64 && it.bytes().all(|it| it.is_ascii_alphanumeric()));
         let code =
             code.or(text.contains("redirect without LOCATION").then_some("PermanentRedirect"));
+        let status = between("status code: ", ":");
         let Some(code) = code else {
-            return Self::without_code(error, between("status code: ", ":"));
+            return Self::without_code(error, status);
         };
 
         let message = between("<Message>", "</Message>").map(|it| explanation(it, access));
@@ -129,7 +135,7 @@ impl Error {
         match ADVICE.iter().find(|(codes, _)| codes.split(' ').any(|it| it == code)) {
             Some((_, advice)) => Self::Request(format!("{advice} ({said})")),
             None if code == "NoSuchKey" => Self::Missing,
-            None if OF_OVERLOAD.contains(&code) => {
+            None if OF_OVERLOAD.contains(&code) || status.is_some_and(is_overload) => {
                 Self::Overloaded(format!("the bucket is overloaded, or fails ({said})"))
             }
             None if OF_CHECKSUMS.contains(&code) => {
@@ -142,8 +148,7 @@ impl Error {
     fn without_code(error: &object_store::Error, status: Option<&str>) -> Self {
         if let Some(status) = status {
             let text = format!("the bucket answers {status}");
-            let is_overload = status.starts_with('5') || status.starts_with("429");
-            return if is_overload { Self::Overloaded(text) } else { Self::Request(text) };
+            return if is_overload(status) { Self::Overloaded(text) } else { Self::Request(text) };
         }
 
         let causes = std::iter::successors(Some(error as &dyn std::error::Error), |it| it.source());

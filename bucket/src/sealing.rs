@@ -24,7 +24,7 @@ use crate::keys::{Key, Keys, hex, random};
 
 const MAGIC: &[u8; 8] = b"OUTRSEAL";
 const FORMAT: u8 = 1;
-const FIXED_BYTES: usize = 51;
+pub(crate) const FIXED_BYTES: usize = 51;
 const CHUNK_BYTES: usize = 64 << 10;
 const TAG_BYTES: usize = 16;
 
@@ -101,6 +101,12 @@ pub(crate) fn seal<'a>(
     let head = [&MAGIC[..], &[FORMAT], &key.id(), &random()?, &length, name.as_bytes()].concat();
     let chunks = Chunks::new(plain, key, &head, true);
     Ok(Box::new(Cursor::new(head).chain(chunks)))
+}
+
+/// Puts that key first with which the file of this head was written.
+pub(crate) fn prefer_key_of(head: &[u8], keys: &mut Keys) {
+    let id = head.get(9..17).filter(|_| head.starts_with(MAGIC));
+    keys.0.sort_by_key(|key| key.as_ref().map(Key::id).as_ref().map(|id| &id[..]) != id);
 }
 
 /// Returns whether this is an encrypted file. It reads from no pipe, whose next reader would miss those bytes.

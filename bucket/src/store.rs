@@ -13,7 +13,7 @@ use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt};
 use crate::access::Access;
 use crate::clients::{Clients, PART_BYTES, PATIENCE, SILENCE, SLOWEST_BYTES_PER_S, runtime};
 use crate::download::Download;
-use crate::sealing::{seal, unseal};
+use crate::sealing::{FIXED_BYTES, prefer_key_of, seal, unseal};
 use crate::{address::Address, error::Error, keys::Keys};
 
 const MAX_PARTS: u64 = 9000;
@@ -177,8 +177,26 @@ impl Bucket {
     /// # Errors
     /// See [`Error`].
     pub fn put(&self, name: &str, plain: impl Read, bytes: u64) -> Result<(), Error> {
+        self.put_with(&self.secrets.keys()?, name, plain, bytes)
+    }
+
+    /// Stores a small file for the writer of the file `model`, who may lack newer keys.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub fn put_like(&self, model: &str, name: &str, plain: &[u8]) -> Result<(), Error> {
+        let clients = self.clients()?;
+        let model = self.address.join(model)?.path;
+        let head = clients.finish(clients.quick.get_range(&model, 0..FIXED_BYTES as u64))?;
+
+        let mut keys = self.secrets.keys()?;
+        prefer_key_of(&head, &mut keys);
+        self.put_with(&keys, name, plain, plain.len() as u64)
+    }
+
+    fn put_with(&self, keys: &Keys, name: &str, plain: impl Read, bytes: u64) -> Result<(), Error> {
         let path = self.address.join(name)?.path;
-        let mut stored = seal(plain, name, &self.secrets.keys()?)?;
+        let mut stored = seal(plain, name, keys)?;
         let size = PART_BYTES.max(bytes / MAX_PARTS);
         let mut next = || {
             let mut part = Vec::new();

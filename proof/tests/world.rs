@@ -108,7 +108,7 @@ fn slow_simulated_clusters_show_only_the_run_that_counts() {
 /// The simulator has found with this seed that the run of a `resume` fired a held timer, although the next pause was committed.
 #[test]
 fn slow_simulated_cluster_obeys_pauses_and_rollbacks() {
-    let report = run(2, &Plan::of(2, 20).with(Feature::Brakes), false).unwrap();
+    let report = run(4, &Plan::of(4, 20).with(Feature::Brakes), false).unwrap();
     for what in [
         "pauses that have outlasted their leader",
         "rollbacks after which the nodes kept the bad files",

@@ -126,8 +126,9 @@ class Connection:
         try:
             if isinstance(parameters, Mapping):
                 statement, parameters = by_position(statement, [parameters] if parameters else [])
-            values = [*map(self._tables._values.to_sql, parameters)]
-            answer = self._tables._request(self._tables._with_values(statement, values))
+            rules = self._tables._values
+            request = {"sql": statement, "values": [*map(rules.to_sql, parameters)]}
+            answer = self._tables._request(request | {"amounts": True} if rules.has_exact_amounts else request)
             self._statements.append(statement)
             return answer
         except (Refused, SqlError, TypeError) as error:

@@ -177,7 +177,9 @@ def test_lost_machine_comes_back_and_grows_to_three(site: Site, s3: Server) -> N
 def test_node_that_stops_leaves_all_in_the_bucket_and_the_next_one_goes_on(
     site: Site, s3: Server
 ) -> None:
-    s3.fault = lambda method, path: "SlowDown" if method == "GET" and ".backup" in path else None
+    s3.fault = lambda method, path: (
+        "SlowDownRead" if method == "GET" and ".backup" in path else None
+    )
     # The archiver begins first. A backup from before the first version would lead to no later entry.
     (site.folder / "app.py").write_text(f"import time\ntime.sleep(2)\n{PROGRAM}")
     site.start(0)

@@ -4,14 +4,17 @@ import contextlib
 import json
 import shutil
 import subprocess
+import threading
 from collections.abc import Iterator
+from urllib.error import HTTPError
+from urllib.request import urlopen
 
 import pytest
 from support import s3_server
 from support.archived_site import Site
 from support.s3_server import Server
 
-from outrigger import AppClient, Unavailable
+from outrigger import AppClient, Transaction, Unavailable
 
 pytestmark = [
     pytest.mark.first_python,
@@ -41,6 +44,10 @@ def wire(effect: Effect) -> None:
 app.run()
 """
 FIRST = {"1": "CREATE TABLE accounts (cents INTEGER)"}
+
+
+def pay(tx: Transaction) -> None:
+    """Stands for the command of the program, in a client."""
 
 
 @pytest.fixture(scope="module")
@@ -83,14 +90,24 @@ def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Se
     assert "only these clusters" in site.run(
         *site.command(1, *source, "--replaces", "0" * 32), code=2
     )
+    # The old hosts do not know the newest key.
+    old_keys = (site.folder / "key").read_text()
+    site.run("new-key", "--archive", "key")
     new = start_archived(site, 1, *source, "--replaces", old)
+    site.kill(1)
+    all_keys = (site.folder / "key").read_text()
+    (site.folder / "key").write_text(old_keys)
 
     (site.folder / "open").touch()
     site.launch(0)
     site.shows(lambda: "WRITES FAIL: replaced: " in site.ask("status", "--check"))
     client = site.stack.enter_context(contextlib.closing(AppClient(f"127.0.0.1:{site.base + 3}")))
     with pytest.raises(Unavailable, match="has restored this cluster elsewhere"):
-        client.call("pay")
+        client.call(pay)
+    with pytest.raises(HTTPError, match="503"):
+        urlopen(f"http://127.0.0.1:{site.base + 3}/readyz?exclude=room")
+    site.shows(lambda: files_of(site, s3, "stopped"))
+    (site.folder / "key").write_text(all_keys)
     assert "replaced: " in site.ask("sql", "--write", "DELETE FROM accounts")
     assert site.rows("--data=node0", select="SELECT count(*) FROM accounts") == [[0]]
 
@@ -111,6 +128,7 @@ def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Se
     site.run("--data=node0", "resume", "--overrule", note)
     site.run("--data=node0", "call", "pay")
     site.shows(lambda: (site.folder / "paid").exists() and not files_of(site, s3, "successor"))
+    site.shows(lambda: not files_of(site, s3, "stopped"))
 
     site.url += "-again"
     site.start(2, "--load", "fenced.backup")
@@ -128,11 +146,34 @@ def test_restore_without_the_flag_and_a_forged_note_stop_nobody(site: Site, s3: 
     site.kill(0)
     site.start(0)
     site.shows(lambda: f"the cluster {new} has written there" in site.ask("status", "--check"))
-    site.shows(
-        lambda: "cannot tell whether a restore has replaced" in site.ask("status", "--check")
-    )
+    site.shows(lambda: f"delete {site.url}/{old}/successor" in site.ask("status", "--check"))
     site.run("--data=node0", "status", "--check", code=1)
     site.run("--data=node0", "call", "pay")
+
+
+def test_cluster_that_still_writes_is_replaced_only_at_a_named_moment(
+    site: Site, s3: Server
+) -> None:
+    old = start_archived(site, 0)
+    has_written = threading.Event()
+
+    def write_during_the_download(method: str, path: str) -> None:
+        if (
+            method == "GET"
+            and ".backup" in path.split("?", maxsplit=1)[0]
+            and not has_written.is_set()
+        ):
+            has_written.set()
+            before = files_of(site, s3)
+            site.run("--data=node0", "call", "pay")
+            site.shows(lambda: files_of(site, s3) != before)
+
+    s3.fault = write_during_the_download
+    unpack = ("unpack", site.url, "unpacked", "--replaces", old)
+    assert "still grows" in site.run(*unpack, code=2)
+    assert not files_of(site, s3, "successor")
+    site.run(*unpack, "--until=0s")
+    assert files_of(site, s3, "successor")
 
 
 def test_archive_outlasts_a_second_writer_and_an_emptied_bucket(site: Site, s3: Server) -> None:
@@ -176,12 +217,13 @@ def test_old_branch_comes_back_only_by_force(site: Site) -> None:
     git("init", "--quiet")
     git("add", "app.py")
     git("commit", "--message=first")
-    site.start(0)
+    start_archived(site, 0)
     write_program(site, FIRST | {"2_frozen": "ALTER TABLE accounts ADD frozen INTEGER"})
     git("commit", "--all", "--message=second")
     site.run("--data=node0", "upgrade")
     named = f"commit {git('rev-parse', 'HEAD')[:10]} by Tester"
-    assert all(named in site.ask(*words) for words in (["status"], ["status", "--all"], ["log"]))
+    for words in (["status"], ["status", "--all"], ["log"]):
+        assert named in site.ask(*words)
 
     git("checkout", "--quiet", "HEAD~")
     assert "lacks the migration 2_frozen" in site.run("--data=node0", "upgrade", code=1)

@@ -13,7 +13,7 @@ PAYMENTS = """
 import urllib.request
 
 @app.command
-def pay(tx: Transaction) -> None:
+def withdraw(tx: Transaction) -> None:
     tx.effect(wire)
 
 @app.effect
@@ -46,7 +46,8 @@ def git(shop: Shop, *words: str) -> None:
 
 
 def old_files(shop: Shop, hosts: list[Host], staging: Host) -> None:
-    git(shop, "commit", "--all", "--message=the id")
+    git(shop, "add", "--all")
+    git(shop, "commit", "--message=the id")
     shop.write("migrations/004_frozen.sql", "ALTER TABLE stock ADD COLUMN frozen INTEGER;")
     git(shop, "add", "--all")
     git(shop, "commit", "--message=a migration")
@@ -61,6 +62,7 @@ def old_files(shop: Shop, hosts: list[Host], staging: Host) -> None:
 
     shop.replace("production.env", "BANK_KEY=second", "BANK_KEY=first")
     shop.deploy("an old secret", code=1, says="a value of BANK_KEY")
+    shop.deploy("the same by force", "--force", code=1, says="--earlier-secret BANK_KEY")
     shop.replace("production.env", "BANK_KEY=first", "BANK_KEY=second")
 
     settings = shop.read("outrigger.toml")
@@ -107,7 +109,7 @@ def changed_hosts(shop: Shop, hosts: list[Host]) -> None:
 
 
 def old_hosts(shop: Shop, old: list[Host], new: list[Host], callers: list[str]) -> None:
-    shop.command("call", "pay", "--remote")
+    shop.command("call", "withdraw", "--remote")
     until("the bank is called", lambda: callers)
     status = json.loads(old[0].shell("outrigger status --output json"))
     for host in old:
@@ -148,17 +150,36 @@ def old_hosts(shop: Shop, old: list[Host], new: list[Host], callers: list[str]) 
             ),  # type: ignore[misc]
         )
     took_s = time.monotonic() - began
-    refusals = [host.shell("outrigger call pay 2>&1 || true") for host in old]
+    refusals = [host.shell("outrigger call withdraw 2>&1 || true") for host in old]
     if took_s > REFUSAL_S or not all("replaced: " in it for it in refusals):
         fail(f"after {took_s:.1f} s, the old hosts answer: {refusals}")
 
     # The new cluster calls the bank as often as the old one would have.
-    shop.command("call", "pay", "--remote")
+    shop.command("call", "withdraw", "--remote")
     shop.command("effects", "resume", "--remote")
     until("the new cluster has called the bank", lambda: len(callers) >= 5)
     if set(callers) - {it.address for it in new}:
         fail(f"an old host has called the bank: {callers}")
     count(f"the old hosts refused writes after {took_s:.1f} s")
+
+    own = json.loads(new[0].shell("outrigger status --output json"))["cluster"]
+    shop.deploy("its own id", "--replaces", own, code=1, says="Name the old one")
+    note = old[0].shell("outrigger status --all 2>&1 || true").split("--overrule ")[1].split()[0]
+    old[0].shell(f"outrigger resume --overrule {note}")
+    late = ["--replaces", status["cluster"]]
+    until(
+        "the overruled note is gone",
+        lambda: "end the cluster" in shop.command("deploy", *late, "--dry-run"),
+        limit_s=180,
+        pause_s=5,
+    )
+    shop.deploy("the flag after the restore", *late)
+    until(
+        "the old hosts stop again",
+        lambda: "replaced: " in old[0].shell("outrigger call withdraw 2>&1 || true"),
+        limit_s=180,
+        pause_s=1,
+    )
 
 
 def one_history(run: Run, network: Network) -> None:

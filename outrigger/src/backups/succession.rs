@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Result, anyhow, bail, ensure};
-use bucket::{Address, Bucket};
+use bucket::{Address, Bucket, Error};
 use protocol::client::archive::Point;
 use protocol::client::log::Moment;
 use protocol::internal::lineage::Succession;
 use protocol::internal::this_user;
 use protocol::wall_clock_ms;
+use raft::internal::backups_in;
 use serde::{Deserialize, Serialize};
 
 use super::places;
@@ -20,6 +21,11 @@ use crate::base::output::eprint_line;
 
 /// In the folder of the cluster that has ended.
 pub(crate) const NOTE: &str = "successor";
+/// Beside it, once that cluster has obeyed. An earlier release does not, and a damaged note stops nobody.
+pub(crate) const STOPPED: &str = "stopped";
+pub(crate) const CONSEQUENCE: &str = "if it has level 14 and reaches its bucket, it refuses writes within a minute, and performs no effects";
+/// The name of a file has the time of its first entry, so a span ends somewhat later than it says.
+const FILE_MS: u64 = 60_000;
 
 /// The archive of one cluster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -44,19 +50,22 @@ pub(crate) fn cluster_id(text: &str) -> Result<String, &'static str> {
 
 /// Returns the note in the folder of this cluster.
 pub(crate) fn read_note(folder: &Bucket, cluster: &str) -> Result<Option<Succession>> {
-    let unusable = |why: &dyn std::fmt::Display| {
-        anyhow!(
-            "cannot tell whether a restore has replaced this cluster, by {}/{NOTE}: {why}",
-            folder.address()
-        )
-    };
-    let Some(json) = folder.read_note(NOTE).map_err(|error| unusable(&error))? else {
-        return Ok(None);
+    let place = folder.address();
+    // The usual advice for such a file is to trust it.
+    let forged =
+        |why| anyhow!("unless this cluster was restored elsewhere, delete {place}/{NOTE}: {why}");
+    let json = match folder.read_note(NOTE) {
+        Ok(None) => return Ok(None),
+        Ok(Some(json)) => json,
+        Err(Error::Plain | Error::Changed | Error::Swapped(_) | Error::OtherKey(_)) => {
+            return Err(forged("no key of this archive has sealed it"));
+        }
+        Err(error) => bail!("cannot look for the note of a restore: {error}"),
     };
 
-    let note: Succession = serde_json::from_slice(&json)
-        .map_err(|_invalid| unusable(&"it is no note of a restore"))?;
-    ensure!(note.cluster == cluster, unusable(&"it was written for another cluster"));
+    let note: Succession =
+        serde_json::from_slice(&json).map_err(|_invalid| forged("it is no note of a restore"))?;
+    ensure!(note.cluster == cluster, forged("it was written for another cluster"));
     Ok(Some(note))
 }
 
@@ -77,7 +86,10 @@ impl Folder {
                 self.spans.iter().any(|(first, last)| (first.index..=last.index).contains(&index))
             }
             Moment::Time(time_ms) => {
-                self.spans.first().is_some_and(|(first, _)| first.time_ms <= time_ms)
+                let span = self.spans.iter().rfind(|(first, _)| first.time_ms <= time_ms);
+                span.is_some_and(|(_, last)| {
+                    Some(*last) == self.end() || time_ms <= last.time_ms.saturating_add(FILE_MS)
+                })
             }
         }
     }
@@ -110,6 +122,20 @@ impl Folders {
         reaching.max_by_key(|(_, folder)| begin_ms(folder)).map(|(id, _)| id.as_str())
     }
 
+    /// Returns a cluster that has taken over before this moment, when the archive of this one had ended.
+    pub(crate) fn heir_at(&self, cluster: &str, moment: Moment) -> Option<&str> {
+        let Moment::Time(time_ms) = moment else { return None };
+        let end_ms = self.0.get(cluster)?.counts_until_ms()?;
+        let has_gone_on = |id: &&str| self.0[*id].counts_until_ms() > Some(end_ms);
+        self.with(moment).filter(|_| time_ms > end_ms).filter(has_gone_on)
+    }
+
+    /// Returns the clusters that have archived entries since the earlier listing.
+    pub(crate) fn grown_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a String> {
+        let last_index = |all: &Self, id| all.0.get(id).and_then(Folder::end).map(|end| end.index);
+        self.0.keys().filter(move |id| last_index(self, *id) > last_index(before, *id))
+    }
+
     /// Refuses a typo, and a second restore that would run beside the first one.
     pub(crate) fn check_replaced(&self, clusters: &[String]) -> Result<()> {
         for cluster in clusters {
@@ -126,12 +152,14 @@ impl Folders {
                     folder.replaced_ms.is_some() && other.counts_until_ms() > folder.replaced_ms;
                 has_followed && other.replaced_ms.is_none() && !clusters.contains(id)
             };
-            if let Some((successor, _)) = self.0.iter().find(is_successor) {
-                bail!(
-                    "a restore has replaced {cluster} already, and the cluster {successor} has run since. \
-                     To end that one too, write --replaces {cluster},{successor}"
-                );
-            }
+            let successors: Vec<_> =
+                self.0.iter().filter(is_successor).map(|(id, _)| id.as_str()).collect();
+            ensure!(
+                successors.is_empty(),
+                "a restore has replaced {cluster} already, and {0} has run since. To end that too, write --replaces {1},{0}",
+                successors.join(","),
+                clusters.join(",")
+            );
         }
         Ok(())
     }
@@ -149,6 +177,8 @@ pub(crate) fn prefix_of(source: &Path) -> Result<(Bucket, Option<String>)> {
 pub(crate) struct Replaced<'a> {
     prefix: Bucket,
     clusters: &'a [String],
+    /// From before the download.
+    listed: Folders,
 }
 
 impl<'a> Replaced<'a> {
@@ -164,33 +194,57 @@ impl<'a> Replaced<'a> {
             )
         );
         let (prefix, _) = prefix_of(source)?;
-        Folders::below(&prefix)?.check_replaced(clusters).map_err(usage)?;
-        Ok(Some(Self { prefix, clusters }))
+        let listed = Folders::below(&prefix)?;
+        listed.check_replaced(clusters).map_err(usage)?;
+        Ok(Some(Self { prefix, clusters, listed }))
     }
 
-    /// Call it when the restore has all its data, and before it takes writes.
-    pub(crate) fn write_notes(&self) -> Result<()> {
+    /// Call it when the restore has all its data, and before it takes writes. Who `has_moment` gives up the later writes on purpose.
+    pub(crate) fn end(&self, has_moment: bool) -> Result<()> {
+        if !has_moment {
+            let now = Folders::below(&self.prefix)?;
+            if let Some(running) =
+                now.grown_since(&self.listed).find(|id| self.clusters.contains(id))
+            {
+                bail!(usage(still_runs(running)));
+            }
+        }
+
         for cluster in self.clusters {
-            let note = Succession {
-                id: format!("{:08x}", rand::random::<u32>()),
-                cluster: cluster.clone(),
-                user: this_user(),
-                time_ms: wall_clock_ms(),
-            };
-            let json = serde_json::to_vec(&note)?;
-            let folder = self.prefix.within(cluster)?;
-            folder.put(NOTE, &json[..], json.len() as u64).map_err(|error| {
-                anyhow!(
-                    "cannot tell the old cluster that it is replaced, in {}: {error}",
-                    folder.address()
-                )
-            })?;
-            eprint_line(&format!(
-                "The cluster {cluster} is replaced. If it runs or comes back, it stops within a minute of reaching its bucket."
-            ));
+            write_note(&self.prefix, cluster, &this_user())?;
+            eprint_line(&format!("The cluster {cluster} is replaced: {CONSEQUENCE}."));
         }
         Ok(())
     }
+}
+
+pub(crate) fn write_note(prefix: &Bucket, cluster: &str, user: &str) -> Result<()> {
+    let note = Succession {
+        id: format!("{:08x}", rand::random::<u32>()),
+        cluster: cluster.to_owned(),
+        user: user.to_owned(),
+        time_ms: wall_clock_ms(),
+    };
+    let json = serde_json::to_vec(&note)?;
+
+    let folder = prefix.within(cluster)?;
+    let files = places::catalogue_of(&folder)?;
+    let backups = backups_in(&files);
+    let written = match files.entries().chain(&backups).max_by_key(|name| name.point().index) {
+        Some(newest) => folder.put_like(&newest.to_string(), NOTE, &json),
+        None => folder.put(NOTE, &json[..], json.len() as u64),
+    };
+    written.map_err(|error| {
+        anyhow!("cannot tell the old cluster that it is replaced, in {}: {error}", folder.address())
+    })
+}
+
+/// Returns why a restore up to the end of an archive is refused while that grows.
+pub(crate) fn still_runs(cluster: &str) -> String {
+    format!(
+        "the archive of the cluster {cluster} still grows, so that cluster runs, and a restore would lack its newest writes. Stop its hosts first. \
+         If you cannot, give those writes up with --replaces {cluster} --until 0s. For a test, use `outrigger dev --load`"
+    )
 }
 
 /// Returns what a restore without `--replaces` says.
@@ -223,6 +277,21 @@ mod tests {
             [0, 30, 55].map(|ms| all.with(Moment::Time(ms))),
             [None, Some("old"), Some("new")]
         );
+    }
+
+    #[test]
+    fn moment_is_neither_in_a_gap_nor_in_the_time_of_a_successor() {
+        let mut all = folders(&[("old", 1, 40, Some(50)), ("new", 51, 60, None)]);
+        assert_eq!(
+            [30, 45, 55].map(|ms| all.heir_at("old", Moment::Time(ms))),
+            [None, None, Some("new")]
+        );
+        assert_eq!(all.heir_at("new", Moment::Time(99)), None);
+
+        let new = all.0.get_mut("new").unwrap();
+        new.spans.push((Point::new(70, 9 * FILE_MS), Point::new(80, 10 * FILE_MS)));
+        let reached = [1, 5, 9, 20].map(|files| new.reaches(Moment::Time(files * FILE_MS)));
+        assert_eq!(reached, [true, false, true, true]);
     }
 
     #[test]

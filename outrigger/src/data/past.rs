@@ -124,7 +124,7 @@ pub(crate) fn unpack(Unpack { archive, directory, until, replaces }: &Unpack) ->
     let new = tempfile::Builder::new().prefix(".unpack").tempdir_in(parent).map_err(failed)?;
     let restored = archive.restore(*until, new.path())?;
     crate::backups::later_effects::note(&archive, &restored, new.path())?;
-    replaced.as_ref().map_or(Ok(()), Replaced::write_notes)?;
+    replaced.map_or(Ok(()), |replaced| replaced.end(until.is_some()))?;
     fs::rename(new.path(), &directory).map_err(failed)?;
     File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)?;
     scratch::tell("Unpacked", &restored, *until);

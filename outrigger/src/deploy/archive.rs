@@ -10,7 +10,7 @@ use super::hosts::{Host, each};
 use super::messages::{BucketAccess, Request};
 use super::setup::{self, Founding};
 use super::{Deployment, say};
-use crate::backups::succession::{Folder, Folders};
+use crate::backups::succession::{self, Folder, Folders};
 use crate::base::waiting::pause;
 
 /// An archive that has ended so recently may be that of a cluster that still runs.
@@ -26,19 +26,56 @@ struct Bucket {
 }
 
 impl Deployment<'_> {
+    fn bucket(&self) -> Result<Option<Bucket>> {
+        let Some(address) = self.project.settings.archive() else { return Ok(None) };
+        let access = BucketAccess {
+            address: address.to_owned(),
+            credentials: self.project.secrets.credentials()?,
+            keys: self.keys.archive.clone(),
+        };
+        Ok(Some(Bucket { access, settings_file: self.project.settings.file_name() }))
+    }
+
+    /// A node writes the notes only while it loads. Afterwards, a deployment does that in its place.
+    pub(super) fn check_late_replaces(&mut self) -> Result<()> {
+        let replaces = &self.given.replaces;
+        let host = self.hosts.iter().position(Host::has_cluster);
+        if replaces.is_empty() || host.is_none() && self.given.restore {
+            return Ok(());
+        }
+        let (at, bucket) = host.zip(self.bucket()?).context(
+            "--replaces needs --restore, or a cluster with an archive that was restored earlier",
+        )?;
+
+        let host = &mut self.hosts[at];
+        let own = host.facts.cluster.clone().unwrap_or_default();
+        ensure!(
+            !replaces.contains(&own),
+            "--replaces names {own}, which is the cluster of these hosts. Name the old one"
+        );
+        let mut archives = bucket.list(host)?;
+        archives.0.remove(&own);
+        archives.check_replaced(replaces)?;
+
+        let lacks_note = |id: &&String| archives.0[*id].replaced_ms.is_none();
+        self.unreplaced = replaces.iter().filter(lacks_note).cloned().collect();
+        Ok(())
+    }
+
+    pub(super) fn replace_late(&mut self) -> Result<()> {
+        let clusters = std::mem::take(&mut self.unreplaced);
+        if clusters.is_empty() {
+            return Ok(());
+        }
+        let bucket = self.bucket()?;
+        let host = self.hosts.iter_mut().find(|host| host.has_cluster());
+        let (host, Bucket { access, .. }) = host.zip(bucket).context("no host has the bucket")?;
+        host.tell(&Request::Replace { access, clusters, user: protocol::internal::this_user() })
+    }
+
     /// Refuses a deployment that would end an archive by mistake, mix two archives, or restore the wrong one.
     pub(super) fn check_bucket(&mut self) -> Result<()> {
-        let Some(address) = self.project.settings.archive() else {
-            return self.check_end_of_archive();
-        };
-        let bucket = Bucket {
-            access: BucketAccess {
-                address: address.to_owned(),
-                credentials: self.project.secrets.credentials()?,
-                keys: self.keys.archive.clone(),
-            },
-            settings_file: self.project.settings.file_name(),
-        };
+        let Some(bucket) = self.bucket()? else { return self.check_end_of_archive() };
 
         // Each host for which the bucket or its credentials are new must be able to use it.
         let new_hosts = self.hosts.iter_mut().filter(|host| bucket.is_new_to(host));
@@ -50,17 +87,18 @@ impl Deployment<'_> {
         match founding {
             None => bucket.check_for_running_cluster(&self.hosts, &clusters),
             Some((_, Founding { restores: None, .. })) => bucket.check_for_new_cluster(&clusters),
-            Some((at, Founding { restores: Some(cluster), until })) => {
+            Some((at, Founding { restores: Some(cluster), moment, .. })) => {
                 let host = &mut self.hosts[*at];
                 let archives = bucket.list(host)?;
                 let end = bucket.end_of(cluster, &archives, &clusters)?;
-                match until {
+                match moment {
                     Some(until) => bucket.check_moment(cluster, until, &archives)?,
                     None => bucket.check_is_newest(cluster, end, &archives)?,
                 }
                 archives.check_replaced(&self.given.replaces)?;
                 say(&format!("The archive ends at about {end}"));
-                bucket.check_none_grows(host, &archives)
+                let given_up = if moment.is_some() { &self.given.replaces[..] } else { &[] };
+                bucket.check_none_grows(host, &archives, given_up)
             }
         }
     }
@@ -129,7 +167,13 @@ impl Bucket {
     fn check_moment(&self, cluster: &str, until: &str, archives: &Folders) -> Result<()> {
         let moment: Moment = until.parse().map_err(|error| anyhow!("--until: {error}"))?;
         let own = archives.0.get(cluster).cloned().unwrap_or_default();
-        if own.reaches(moment) {
+        if let Some(heir) = archives.heir_at(cluster, moment) {
+            bail!(
+                "the archive of the cluster {cluster} ends before {until}, when the cluster {heir} had taken over. So write cluster = \"{heir}\" into {}. \
+                 If you mean the older archive, name an earlier moment",
+                self.settings_file
+            );
+        } else if own.reaches(moment) {
             return Ok(());
         }
 
@@ -158,7 +202,12 @@ impl Bucket {
     }
 
     /// It looks at all archives, because a cluster that was restored from the chosen one may run, too.
-    fn check_none_grows(&self, host: &mut Host, before: &Folders) -> Result<()> {
+    fn check_none_grows(
+        &self,
+        host: &mut Host,
+        before: &Folders,
+        given_up: &[String],
+    ) -> Result<()> {
         let is_recent = |end: &Point| protocol::wall_clock_ms().abs_diff(end.time_ms) < RECENT_MS;
         if !before.0.values().filter_map(Folder::end).any(|end| is_recent(&end)) {
             return Ok(());
@@ -166,16 +215,9 @@ impl Bucket {
 
         pause(GROWTH_TIME);
         let now = self.list(host)?;
-        let has_grown = |cluster: &&String| last_index(&now, cluster) > last_index(before, cluster);
-        if let Some(cluster) = now.0.keys().find(has_grown) {
-            bail!(
-                "the archive of the cluster {cluster} still grows, so that cluster runs. Two clusters would both take writes and run effects. Stop its hosts first"
-            );
+        if let Some(cluster) = now.grown_since(before).find(|id| !given_up.contains(id)) {
+            bail!(succession::still_runs(cluster));
         }
         Ok(())
     }
-}
-
-fn last_index(archives: &Folders, cluster: &str) -> Option<u64> {
-    archives.0.get(cluster).and_then(Folder::end).map(|end| end.index)
 }

@@ -1,6 +1,7 @@
 //! All that can refuse a deployment before it changes a host.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
+use protocol::client::log::{Moment, utc};
 use protocol::internal::lineage::Succession;
 use protocol::keys::ClusterKeys;
 use raft_client::MemberStatus;
@@ -83,10 +84,25 @@ pub(super) fn founding(
         ),
         (None, false) => {}
     }
-    Ok(Some((
-        begun.unwrap_or(0),
-        Founding { restores: recorded.cloned(), until: given.until.clone() },
-    )))
+
+    // A second run finishes the restore of the first one.
+    let is_same = |it: &Founding| it.restores.as_ref() == recorded && it.until == given.until;
+    let earlier = begun.map(|at| hosts[at].facts.restore()).filter(is_same);
+    let moment = earlier.and_then(|it| it.moment).or(given.until.clone());
+    let founding = Founding {
+        restores: recorded.cloned(),
+        until: given.until.clone(),
+        moment: moment.as_deref().map(fixed).transpose()?,
+    };
+    Ok(Some((begun.unwrap_or(0), founding)))
+}
+
+/// Returns a name of this moment that does not depend on the present time.
+fn fixed(until: &str) -> Result<String> {
+    match until.parse().map_err(|error| anyhow!("--until: {error}"))? {
+        Moment::Time(time_ms) => Ok(utc(time_ms.max(1))),
+        Moment::Index(index) => Ok(index.to_string()),
+    }
 }
 
 /// Returns the keys. Makes new ones only for a new cluster, or for `--new-key`.
@@ -147,12 +163,14 @@ impl Deployment<'_> {
         }
         self.project.secrets.check_untracked()?;
         let facts: Vec<_> = self.hosts.iter().map(|it| &it.facts).collect();
-        self.earlier_secrets = earlier::check(&self.project.secrets, &facts, self.given.force)?;
+        self.earlier_secrets =
+            earlier::check(&self.project.secrets, &facts, &self.given.earlier_secret)?;
         self.check_lineage()?;
         self.check_members()?;
         self.check_hosts()?;
         self.check_ports()?;
         self.check_bucket()?;
+        self.check_late_replaces()?;
         self.check_keys_are_new()
     }
 

@@ -31,10 +31,10 @@ fn present_on(host: &Facts) -> impl Iterator<Item = String> {
     lines.chain(line_of_bucket(host.file(setup::CREDENTIALS)))
 }
 
-/// Refuses a secret that would return to an earlier value. Returns the new text of [the file](setup::EARLIER_SECRETS).
+/// Refuses a secret that would return to an earlier value, unless that is `meant`. Returns the new text of [the file](setup::EARLIER_SECRETS).
 ///
 /// A value that one host still has is no earlier one, so a deployment that has failed halfway can be undone.
-pub(super) fn check(secrets: &Secrets, hosts: &[&Facts], is_forced: bool) -> Result<String> {
+pub(super) fn check(secrets: &Secrets, hosts: &[&Facts], meant: &[String]) -> Result<String> {
     let mut wanted: BTreeSet<_> =
         secrets.variables().map(|(name, value)| line(name, value)).collect();
     wanted.extend(secrets.credentials().ok().and_then(|text| line_of_bucket(&text)));
@@ -44,11 +44,11 @@ pub(super) fn check(secrets: &Secrets, hosts: &[&Facts], is_forced: bool) -> Res
     let returning = earlier().filter(|it| wanted.contains(*it) && !present.contains(*it));
     let names: BTreeSet<_> = returning.filter_map(|it| it.split(' ').next()).collect();
     ensure!(
-        names.is_empty() || is_forced,
-        "{} has a value of {} that a later deployment has replaced, so it is probably an old copy. Get the present file. \
-         If you mean to go back to that value, add --force",
+        names.iter().all(|name| meant.iter().any(|it| it == name)),
+        "{0} has a value of {1} that a later deployment has replaced, so it is probably an old copy. Get the present file. \
+         If you mean to go back to that value, add --earlier-secret {1}",
         secrets.source,
-        Vec::from_iter(names).join(", ")
+        Vec::from_iter(names).join(",")
     );
 
     // The newest come first.
@@ -68,9 +68,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let settings = "program = ['node']\nhosts = ['a']";
         let settings = Settings::parse(settings, &directory.path().join("outrigger.toml")).unwrap();
-        let deploy = |text: &str, hosts: &[&Facts], is_forced| {
+        let deploy = |text: &str, hosts: &[&Facts], is_meant: bool| {
+            let meant = Vec::from_iter(is_meant.then(|| "BANK".to_owned()));
             std::fs::write(settings.secrets(), text).unwrap();
-            let earlier = check(&Secrets::read(&settings).unwrap(), hosts, is_forced)?;
+            let earlier = check(&Secrets::read(&settings).unwrap(), hosts, &meant)?;
             let files = [(setup::VARIABLES, text.to_owned()), (setup::EARLIER_SECRETS, earlier)];
             let files = files.map(|(path, text)| (path.to_owned(), text)).into();
             anyhow::Ok(Facts { files, ..Facts::default() })

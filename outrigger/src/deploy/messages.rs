@@ -28,6 +28,8 @@ pub(super) enum Request {
     TryBucket(BucketAccess),
     /// Returns their [`Folders`](crate::backups::succession::Folders), which costs further requests.
     ListBucket(BucketAccess),
+    /// Leaves the note of a successor for each of these clusters.
+    Replace { access: BucketAccess, clusters: Vec<String>, user: String },
     /// Returns the note that stops the cluster, if any, and its [`Past`](crate::upgrade::commits::Past).
     Lineage,
     /// Lets the log say where this version has come from, or else the running one.

@@ -80,15 +80,18 @@ pub(crate) struct Deploy {
     /// With --restore: begin at this entry or time, such as 10m or 2026-05-04T14:30:00Z [default: the end]
     #[arg(long, value_name = "WHEN", requires = "restore")]
     until: Option<String>,
-    /// With --restore: the id of the old cluster. If that comes back, it then refuses writes, and performs no effects. Leave it out for a test
-    #[arg(long, value_name = "ID", requires = "restore", value_delimiter = ',', value_parser = succession::cluster_id)]
+    /// With --restore, or after it: the id of the old cluster. If that comes back, it then refuses writes, and performs no effects
+    #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = succession::cluster_id)]
     replaces: Vec<String>,
     /// Replace the cluster key. The tokens of clients go on for this time, such as 24h or 0s
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, conflicts_with_all = ["remove", "skip", "restore"])]
     new_key: Option<Duration>,
-    /// Switch although the dry run of the program objects; the log says who did it. Also forget what an earlier watch has found, and let a secret return to an earlier value
+    /// Switch although the dry run of the program objects; the log says who did it. Also forget what an earlier watch has found
     #[arg(long)]
     force: bool,
+    /// Let this secret return to a value that a later deployment has replaced
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    earlier_secret: Vec<String>,
     /// How long the dry run of the program compares commands [default: 1m]
     #[arg(long, value_name = "TIME", value_parser = crate::upgrade::parse_time)]
     trial_time: Option<Duration>,
@@ -114,6 +117,8 @@ struct Deployment<'a> {
     earlier_secrets: String,
     /// Why the commit may not be the one that was meant.
     doubt: Option<String>,
+    /// The clusters of `--replaces` that still lack their note, because the restore has begun without that flag.
+    unreplaced: Vec<String>,
 }
 
 impl Deploy {
@@ -177,6 +182,7 @@ fn deploy(given: &Deploy) -> Result<()> {
         founding,
         earlier_secrets: String::new(),
         doubt: None,
+        unreplaced: Vec::new(),
     };
     deployment.check().map_err(unchanged)?;
     let plan = deployment.plan()?;

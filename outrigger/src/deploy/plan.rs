@@ -23,6 +23,7 @@ impl Deployment<'_> {
     /// Returns a line for each step.
     pub(super) fn plan(&self) -> Result<Vec<String>> {
         let (project, setups) = (&self.project, self.setups()?);
+        let ending = |id: &String| format!("end the cluster {id}: {}", succession::CONSEQUENCE);
         let mut steps = Vec::new();
         if project.secrets.is_changed() {
             steps.push(format!("write new keys to {}", project.secrets.source));
@@ -37,14 +38,15 @@ impl Deployment<'_> {
             match &founding.restores {
                 Some(id) => {
                     let moment = founding
-                        .until
+                        .moment
                         .as_ref()
                         .map_or("its end".to_owned(), |until| moment_text(until));
                     steps.push(format!(
                         "restore the archive of the cluster {id} up to {moment} on {name}, with its effects held, and switch it to this release with its migrations"
                     ));
-                    let ended = self.given.replaces.iter();
-                    steps.extend(ended.map(|id| format!("end the cluster {id}: if it comes back, it refuses writes, and performs no effects")));
+                    if !self.hosts[*at].has_cluster() {
+                        steps.extend(self.given.replaces.iter().map(ending));
+                    }
                 }
                 None => steps.push(format!("begin the cluster on {name}")),
             }
@@ -67,6 +69,7 @@ impl Deployment<'_> {
                 ));
             }
         }
+        steps.extend(self.unreplaced.iter().map(ending));
         let has_new_code = self.founding.is_some() || self.has_other_release();
         let commit = project.commit.as_ref().filter(|_| has_new_code);
         steps.extend(commit.map(|commit| format!("note that this release is {commit}")));

@@ -77,7 +77,10 @@ pub(super) struct Place<'a> {
 pub(super) struct Founding {
     /// The cluster whose archive it loads.
     pub(super) restores: Option<String>,
+    /// As it was typed.
     pub(super) until: Option<String>,
+    /// The same as an entry or a date, because "10m" is another moment by the time that the node starts.
+    pub(super) moment: Option<String>,
 }
 
 pub(super) struct Setup {
@@ -133,7 +136,7 @@ impl Setup {
         let certificate = keys.authority.for_host(facts.file(CERTIFICATE), &place.names, now_s)?;
         // The first file marks the host as one of `deploy`.
         let mut files = vec![(NODE, format!("{HEADING}{node}"))];
-        if let Some(Founding { restores: Some(id), until }) = place.founding {
+        if let Some(Founding { restores: Some(id), until, .. }) = place.founding {
             files.push((RESTORED_FROM, format!("{id}\n{}", until.as_deref().unwrap_or_default())));
         }
         files.push((EARLIER_SECRETS, place.earlier_secrets.to_owned()));
@@ -157,7 +160,7 @@ impl Setup {
 
 /// Adds the settings that a running node no longer needs.
 fn add_start(node: &mut Table, place: &Place<'_>, archive: Option<&str>) {
-    let Some(Founding { restores, until }) = place.founding else {
+    let Some(Founding { restores, moment, .. }) = place.founding else {
         // So a host that has lost its disk begins no second cluster.
         node.insert("bootstrap".to_owned(), "never".into());
         let others: Vec<_> = place.others.iter().map(ToString::to_string).collect();
@@ -167,7 +170,7 @@ fn add_start(node: &mut Table, place: &Place<'_>, archive: Option<&str>) {
     node.insert("bootstrap".to_owned(), "now".into());
     if let Some((id, archive)) = restores.as_ref().zip(archive) {
         node.insert("load".to_owned(), format!("{}/{id}", archive.trim_end_matches('/')).into());
-        node.extend(until.clone().map(|it| ("until".to_owned(), it.into())));
+        node.extend(moment.clone().map(|it| ("until".to_owned(), it.into())));
         node.extend(
             (!place.replaces.is_empty())
                 .then(|| ("replaces".to_owned(), place.replaces.to_vec().into())),
@@ -203,7 +206,7 @@ impl Facts {
     /// Returns the restore with which this node has begun, or was to begin.
     pub(super) fn restore(&self) -> Founding {
         let mut lines = self.file(RESTORED_FROM).lines().map(str::to_owned);
-        Founding { restores: lines.next(), until: lines.next() }
+        Founding { restores: lines.next(), until: lines.next(), moment: self.setting("until") }
     }
 
     /// Whether an earlier deployment has told this node to begin the cluster, and has not seen it ready.

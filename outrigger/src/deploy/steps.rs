@@ -67,6 +67,7 @@ impl Deployment<'_> {
         self.install()?;
         let is_new = self.founding.is_some();
         self.found()?;
+        self.replace_late()?;
         let setups = self.setups()?;
         let restarts = |it: &Host| {
             it.has_cluster()

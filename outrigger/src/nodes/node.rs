@@ -204,7 +204,7 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
             }
             let wanted = (given.until.as_deref(), &node.programs);
             *source = source_of_load(source, wanted, &directory, false)?;
-            replaced.as_ref().map_or(Ok(()), Replaced::write_notes)?;
+            replaced.map_or(Ok(()), |replaced| replaced.end(given.until.is_some()))?;
         }
         None if has_load => {}
         None if given.until.is_some() && !has_begun => bail!(usage("--until needs --load ARCHIVE")),
@@ -253,8 +253,14 @@ fn check_arguments(node: &NodeSettings) -> Result<()> {
 /// The new files would belong to root, and stop the node at its next start as its own user.
 fn check_owner(directory: &Path) -> Result<()> {
     let owner = directory.join("raft").metadata().map_or(0, |found| found.uid());
+    // Some file systems give the files of root to another user.
+    let is_same = || {
+        tempfile::tempfile_in(directory)
+            .and_then(|new| new.metadata())
+            .is_ok_and(|new| new.uid() == owner)
+    };
     ensure!(
-        owner == 0 || !rustix::process::geteuid().is_root(),
+        owner == 0 || !rustix::process::geteuid().is_root() || is_same(),
         usage(format!(
             "the files in {0} belong to the user {owner}, who could not use those that root writes. Start the node as that user, \
              with sudo -u '#{owner}'. To run it as root from now on: chown -R root {0}",

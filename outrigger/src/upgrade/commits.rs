@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Result;
-use protocol::client::operator::{Operator, Request};
+use protocol::client::operator::{CallError, Operator, Request};
 use protocol::internal::brakes::Brakes;
 use protocol::internal::lineage::{Commit, Lineage};
 use protocol::machine::versions::Version;
@@ -19,7 +19,7 @@ use crate::base::output::print;
 use crate::supervisor::control::Description;
 
 /// A node may have to start a version.
-const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+const ANSWER_LIMIT: Duration = Duration::from_mins(2);
 
 /// The commits that a new one is compared with.
 #[derive(Default, Serialize, Deserialize)]
@@ -65,11 +65,11 @@ async fn ask<T: DeserializeOwned>(
     cluster: &Description,
     node: &Node,
     request: &Request,
-) -> Result<T> {
+) -> Result<T, CallError> {
     let Options { credentials, timeout, .. } = cluster.client_options();
     let endpoint = node.description.endpoint();
-    let node = Operator::connect(&endpoint, credentials.as_ref(), 0, timeout).await?;
-    Ok(node.call(request, ANSWER_LIMIT).await?)
+    let node = Operator::connect(&endpoint, credentials.as_ref(), 0, timeout).await;
+    node.map_err(|error| CallError::NoAnswer(error.to_string()))?.call(request, ANSWER_LIMIT).await
 }
 
 /// Objects to a version that lacks a migration of the running one. After `rollback --force`, both can lack some.
@@ -81,16 +81,19 @@ pub(super) async fn check_migrations(
         |node: &&Node| state_machine::bytes_of_tables(&node.description.directory).is_some();
     let nodes = change.nodes.iter().filter(has_tables);
     let Some(node) = nodes.max_by_key(|node| node.status.applied_index) else { return Ok(()) };
-    // A version with a new migration gives no answer, and the dry run tells why any other one gives none.
-    let lacking = async |version| {
-        ask::<Vec<String>>(cluster, node, &Request::TryVersion { version })
+    let lacking =
+        async |version| match ask::<Vec<String>>(cluster, node, &Request::TryVersion { version })
             .await
-            .unwrap_or_default()
-    };
+        {
+            Ok(lacking) => Ok(lacking),
+            // A version with a new migration is refused, and the dry run tells why any other one is.
+            Err(CallError::Failed(_) | CallError::OlderRelease) => Ok(Vec::new()),
+            Err(error) => Err(Objection::Untried(error.to_string())),
+        };
 
-    let mut lost = lacking(change.new).await;
+    let mut lost = lacking(change.new).await?;
     if !lost.is_empty() {
-        let known = lacking(change.old).await;
+        let known = lacking(change.old).await.unwrap_or_default();
         lost.retain(|what| !known.contains(what));
     }
     if lost.is_empty() { Ok(()) } else { Err(Objection::Lacks(lost.join(", "))) }

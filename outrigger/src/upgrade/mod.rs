@@ -77,7 +77,7 @@ pub(crate) struct Upgrade {
     check: bool,
     /// Switch although the dry run objects. The log says who did it. The new version must still start on
     /// each node, and load the state
-    #[arg(long, conflicts_with_all = ["dry_run", "check", "recompute", "program"])]
+    #[arg(long, conflicts_with_all = ["dry_run", "check", "program"])]
     force: bool,
     /// How long the dry run compares commands [default: 1m]
     #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with_all = ["recompute", "program"])]
@@ -183,6 +183,9 @@ impl Upgrade {
 
     async fn switch(&self, found: &mut RunningSupervisor, change: &Change) -> Result<()> {
         if self.recompute {
+            if change.old != change.new {
+                objection::check_migrations(&found.description, change, self.terms()).await?;
+            }
             comparison::show_recomputed(change).await?;
         } else if change.old != change.new {
             objection::raise_or_pass(&found.description, change, self.terms()).await?;
@@ -227,7 +230,7 @@ impl Upgrade {
             comparison::show_recomputed(&change).await?;
         } else {
             print(
-                "A new command gets no dry run: no old command, timer or effect was tried with it.\n",
+                "A new command gets no dry run: no old command, timer or effect was tried with it, and it may lack migrations.\n",
             );
         }
         let way_back = format!("{} -- {}", self.as_command(), old_command.unwrap_or_default());

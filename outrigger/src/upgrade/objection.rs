@@ -38,6 +38,8 @@ pub(super) enum Objection {
     /// Such as `the migration 002_frozen`.
     #[error("the new version lacks {0}, which the running one has")]
     Lacks(String),
+    #[error("no node has said whether the new version has all migrations: {0}")]
+    Untried(String),
     #[error("{0}")]
     NoRoom(String),
     #[error("cannot read the old commands of {node}: {reason}")]
@@ -50,13 +52,31 @@ pub(super) async fn raise_or_pass(
     change: &Change,
     terms: Terms,
 ) -> Result<()> {
-    let settle = async |outcome: Result<(), Objection>| match outcome {
+    check_migrations(cluster, change, terms).await?;
+    let tried = Box::pin(dry_run::show(cluster, change, terms)).await;
+    settle(tried, cluster, change, terms).await
+}
+
+/// The one check that an upgrade without a dry run gets, too.
+pub(super) async fn check_migrations(
+    cluster: &Description,
+    change: &Change,
+    terms: Terms,
+) -> Result<()> {
+    settle(commits::check_migrations(cluster, change).await, cluster, change, terms).await
+}
+
+async fn settle(
+    outcome: Result<(), Objection>,
+    cluster: &Description,
+    change: &Change,
+    terms: Terms,
+) -> Result<()> {
+    match outcome {
         Ok(()) => Ok(()),
         Err(objection) if terms.is_forced => objection.overrule(cluster, change).await,
         Err(objection) => Err(objection.into_error(change.old)),
-    };
-    settle(commits::check_migrations(cluster, change).await).await?;
-    settle(Box::pin(dry_run::show(cluster, change, terms)).await).await
+    }
 }
 
 impl Objection {
@@ -84,6 +104,9 @@ impl Objection {
                 "{self}. So its files are probably those of an old branch, and would not know what the tables now hold.\n\
                  The cluster keeps version {old}. Merge the newer files. If you mean to go back, `upgrade --force` passes it."
             ),
+            Self::Untried(_) => {
+                anyhow!("{self}. Nothing was changed. Try again, or pass it with `upgrade --force`")
+            }
             Self::NoRoom(_) => anyhow!("{self}. Nothing was changed"),
             Self::Unreadable { .. } => anyhow!("{self}. Nothing was changed. Run `upgrade` again"),
         }
@@ -97,7 +120,9 @@ impl Objection {
                 "{self}. On this node, run `outrigger upgrade --trial-time 10m`, or `outrigger upgrade --force`"
             )),
             Self::Workflows(_) | Self::Breaks(_) | Self::Lacks(_) => Some(self.to_string()),
-            Self::Unusable(_) | Self::NoRoom(_) | Self::Unreadable { .. } => None,
+            Self::Unusable(_) | Self::Untried(_) | Self::NoRoom(_) | Self::Unreadable { .. } => {
+                None
+            }
         }
     }
 

@@ -136,7 +136,9 @@ fn new_migration_runs_only_with_its_version_and_only_if_the_data_allows_it() {
     migrate(&cluster, "2.sql", "SELECT 1");
     cluster.refuses(&["upgrade"], "2.sql was edited");
     fs::remove_file(cluster.path("app/migrations/2.sql")).unwrap();
-    cluster.control(&["upgrade"]);
+    cluster.refuses(&["upgrade"], "lacks the migration 2.sql");
+    cluster.refuses(&["upgrade", "--recompute"], "lacks the migration 2.sql");
+    cluster.control(&["upgrade", "--force"]);
     assert_eq!(cluster.client(&["submit", ADD]), "11\n");
 }
 

@@ -181,7 +181,7 @@ class Reader:
                 raise TypeError('batch needs a tuple for each statement, such as ("SELECT ?", 7). For a list, write batch(*list)')
             return self._statement(it[0], it[1:])
 
-        return [rows_of(it) for it in self._execute_all(map(request, statements))]
+        return [*map(rows_of, self._execute_all(map(request, statements)))]
 
     def all(self, kind: type[T], statement: str, *values: object) -> list[T]:
         """Returns the rows as dataclasses or models, or the only column as this type.
@@ -264,9 +264,7 @@ class Reader:
                 if any(type(value) is Decimal and not (is_exact and value.is_finite()) for value in values):
                     check_values(statement, values, self._schema)
             values = [*map(self._values.to_sql, values)]
-        return self._with_values(statement, values)
 
-    def _with_values(self, statement: str, values: Any) -> dict[str, Any]:
         if self._values.has_exact_amounts:
             return {"sql": statement, "values": values, "amounts": True}
         return {"sql": statement, "values": values}

@@ -69,7 +69,7 @@ class Server:
                         status, headers, body = answer.status, answer.getheaders(), answer.read()
                 else:
                     status, body = (
-                        503 if fault == "SlowDown" else 403,
+                        503 if fault.startswith("SlowDown") else 403,
                         f"<Error><Code>{fault}</Code><Message>Not for {SECRET}.</Message></Error>".encode(),
                     )
                 self.send_response_only(status)

@@ -13,7 +13,7 @@ use protocol::client::backups::BackupNote;
 use protocol::client::health::{MonitorServiceClient, Topic, connect_monitor};
 use protocol::client::operator::{CallError, Operator, Request};
 use protocol::client::schedules::{Schedules, safe_name};
-use protocol::internal::lineage::{Lineage, Succession};
+use protocol::internal::lineage::Lineage;
 use protocol::large_file::{self, Paced};
 use protocol::settings::environment;
 use protocol::token::Token;
@@ -183,12 +183,11 @@ impl Source {
             .max_by_key(|it| it.noted_ms)
     }
 
-    /// Tells the leader what a look for the note of a successor has found.
-    pub(super) fn note_successor(&self, note: Option<&Succession>) -> Result<Lineage> {
+    /// Sends the leader a request that it answers with its lineage.
+    pub(super) fn lineage_after(&self, request: &Request) -> Result<Lineage> {
         let leader = self.by_progress()?.into_iter().next().ok_or_else(|| anyhow!(NO_ANSWER))?;
-        let request = Request::NoteSuccessor { note: note.cloned() };
         runtime()?.block_on(async {
-            Ok(self.operator(&leader).await?.call(&request, CONNECT_LIMIT).await?)
+            Ok(self.operator(&leader).await?.call(request, CONNECT_LIMIT).await?)
         })
     }
 

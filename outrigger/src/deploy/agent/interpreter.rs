@@ -36,8 +36,10 @@ fn version_of(interpreter: &str) -> io::Result<String> {
     } else {
         ["-Sc", "import sys; print(sys.version_info[:2])"]
     };
-    let mut child =
-        command(interpreter, &ask).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+    // A node has the variables of the program, such as `NODE_OPTIONS`, which need not work here.
+    let mut asking = command(interpreter, &ask);
+    asking.env_clear().env("PATH", PATH).stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut child = asking.spawn()?;
     let mut version = String::new();
     child.stdout.take().map(|mut output| output.read_to_string(&mut version)).transpose()?;
     // In a node, the supervisor may have reaped it.

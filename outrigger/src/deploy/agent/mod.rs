@@ -31,6 +31,7 @@ use serde_json::{Value, json};
 pub(crate) use self::interpreter::watch_interpreter;
 use super::messages::{ANSWER_PREFIX, Facts, Failure, Request, SILENCE};
 use super::setup::UNWATCHED;
+use crate::backups::succession;
 use crate::base::output::print;
 use crate::base::waiting::pause;
 
@@ -107,6 +108,9 @@ impl Agent {
             Request::Look => return Ok(json!(Facts { node: node::look(), ..service::look()? })),
             Request::TryBucket(access) => return Ok(json!(probes::try_bucket(&access)?)),
             Request::ListBucket(access) => return Ok(json!(probes::list_bucket(&access)?)),
+            Request::Replace { access, clusters, user } => probes::in_bucket(&access, |prefix| {
+                clusters.iter().try_for_each(|id| succession::write_note(prefix, id, &user))
+            })?,
             Request::Lineage => return Ok(json!(node::lineage())),
             Request::NoteCommit { version, commit } => node::note_commit(version, commit)?,
             Request::Begin(tree) => return Ok(json!(self.incoming.begin(tree)?)),

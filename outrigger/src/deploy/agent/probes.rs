@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,13 +18,14 @@ use super::{command, run};
 use crate::backups::places;
 use crate::backups::succession::Folders;
 use crate::deploy::messages::{BucketAccess, Runtime};
-use crate::deploy::setup::DATA;
+use crate::deploy::setup::{DATA, GROUP};
 
 const GOSSIP_PORT: u16 = 6000;
 const HTTP_PORT: u16 = 6003;
 const RAFT_PORT: u16 = 6004;
 const REACH_LIMIT: Duration = Duration::from_secs(4);
 const UDP_TRIES: u32 = 8;
+const HIDDEN: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 
 pub(super) fn check(runtime: &Runtime, node_settings: &str, needed_bytes: u64) -> Result<()> {
     let works = |program, arguments: &[&str]| run(&mut command(program, arguments)).is_ok();
@@ -93,7 +95,10 @@ pub(super) fn check_address(address: IpAddr) -> Result<()> {
     })
 }
 
-fn in_bucket<T>(access: &BucketAccess, work: impl FnOnce(&Bucket) -> Result<T>) -> Result<T> {
+pub(super) fn in_bucket<T>(
+    access: &BucketAccess,
+    work: impl FnOnce(&Bucket) -> Result<T>,
+) -> Result<T> {
     let credentials = private_file(&access.credentials)?;
     let keys = private_file(&access.keys)?;
     let secrets = Secrets {
@@ -103,7 +108,27 @@ fn in_bucket<T>(access: &BucketAccess, work: impl FnOnce(&Bucket) -> Result<T>) 
     work(&Bucket::open(Address::parse(Path::new(&access.address))?, secrets)?)
 }
 
+/// This process is root. A node has a user of its own, and sees neither the homes nor the temporary directories.
+fn check_readable(file: &Path) -> Result<()> {
+    let real =
+        file.canonicalize().map_err(|error| anyhow!("cannot read {}: {error}", file.display()))?;
+    let is_hidden = |path: &Path| HIDDEN.iter().any(|place| path.starts_with(place));
+    let is_open = |path: &Path| {
+        let wanted = if path == real { 0o004 } else { 0o001 };
+        path == Path::new(GROUP.1) || path.metadata().is_ok_and(|found| found.mode() & wanted != 0)
+    };
+    ensure!(
+        !is_hidden(file) && !is_hidden(&real) && real.ancestors().all(is_open),
+        "a node could not read {}. Put it into /etc/ssl, with the mode 644, and name that in OUTRIGGER_BUCKET_CA_BUNDLE",
+        file.display()
+    );
+    Ok(())
+}
+
 pub(super) fn try_bucket(access: &BucketAccess) -> Result<Vec<String>> {
+    let bundle = access.credentials.lines().find_map(|line| line.strip_prefix("ca_bundle = "));
+    bundle.map_or(Ok(()), |file| check_readable(Path::new(file)))?;
+
     in_bucket(access, |bucket| {
         let clusters = places::clusters_in(bucket)?;
         let name = format!("probe-{:016x}", rand::random::<u64>());

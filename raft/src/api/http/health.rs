@@ -24,7 +24,7 @@ pub(super) async fn readyz(State(api): State<Api>, request: Request) -> Result<R
     }
     let (readiness, is_verbose) = (readiness(&api).await?, words.contains(&"verbose"));
     let is_ready = readiness.health.failure.is_none()
-        || words.contains(&"exclude=room") && readiness.is_ready_without_quota;
+        || words.contains(&"exclude=room") && readiness.is_ready_but_for_room();
     Ok(if is_ready && !is_verbose {
         text(StatusCode::OK, "ok\n".to_owned())
     } else if is_ready {

@@ -295,7 +295,10 @@ pub(super) fn submit_problem(error: &SubmitError, forward: bool) -> Problem {
         SubmitError::CommittedNotApplied { .. } => Kind::CommittedNotApplied,
         SubmitError::Unknown { .. } => Kind::Unknown,
         SubmitError::Refused { .. } if error.is_sequence_reused() => Kind::SequenceReused,
-        SubmitError::Refused { .. } if is_replaced(error) => Kind::Replaced,
+        // Clients know it by its first word.
+        SubmitError::Refused { reason } if is_replaced(error) => {
+            return Problem::new(Kind::Replaced, reason.clone());
+        }
         SubmitError::Refused { .. } if error.is_no_room() => Kind::OverQuota,
         SubmitError::Refused { .. } if error.is_not_allowed() => Kind::NotAllowed,
         SubmitError::Refused { .. } => Kind::RefusedByMachine,

@@ -56,6 +56,11 @@ pub(crate) struct Readiness {
 }
 
 impl Readiness {
+    /// For a load balancer, which must keep a full cluster, but not one that was replaced.
+    pub(crate) fn is_ready_but_for_room(&self) -> bool {
+        self.checks.iter().all(|it| !it.is_needed || it.failure.is_none() || it.name == "room")
+    }
+
     /// Returns a line for each check.
     pub(crate) fn report(&self) -> String {
         report(&self.checks)

@@ -119,13 +119,13 @@ impl Matcher<'_> {
         let name = full.rsplit('.').next().unwrap_or(full);
         let is_named = [full, name].map(|it| self.choices.leaves_out(it)).contains(&true);
         let is_other = |only: &String| only != full && !only.eq_ignore_ascii_case(name);
-        if is_named || self.choices.table.as_ref().is_some_and(is_other) {
+        if is_named {
             return Ok(());
-        }
-
-        // The rows of a table of the program, or of its partition, are surely wanted.
-        if self.catalog.tables.is_empty() || find_table(self.schema, name)?.is_some() {
+        } else if self.catalog.tables.is_empty() {
+            // Nothing tells whether these rows are those of a partition of the wanted table.
             return Err(no_types);
+        } else if self.choices.table.as_ref().is_some_and(is_other) {
+            return Ok(());
         }
         Err(SourceError::Refused(format!(
             "the dump has rows for {full}, but no definition, as for the table of an extension. \

@@ -68,13 +68,15 @@ impl Archiver {
 
     /// `None` while nothing may be deleted. A successor may still need the archive of a cluster that it has replaced.
     fn rule_for_deleting(&self) -> Option<Rule> {
+        // On a full disk, no entry is stored, and a new process knows the cluster's time only from there.
+        let backup_ms = self.target.files().newest_backup().map_or(0, |backup| backup.time_ms);
         let progress = self.progress();
         let keep_for = if self.target.is_bucket() {
             progress.agreed_keep_for.filter(|_| progress.is_replaced == Some(false))?
         } else {
             self.save.keep_for
         };
-        let now_ms = wall_clock_ms().min(progress.complete.time_ms);
+        let now_ms = wall_clock_ms().min(progress.complete.time_ms.max(backup_ms));
         Some(Rule { keep_for, every: self.save.every.unwrap_or(DEFAULT_EVERY), now_ms })
     }
 

@@ -91,7 +91,7 @@ struct Progress {
     unwatched: Option<String>,
     /// Whether a restore has ended this cluster. `None` while that is not known.
     is_replaced: Option<bool>,
-    /// How long the archivers of a bucket keep its files. `None` while that is not known.
+    /// How long the archivers of a bucket keep its files. `None` while that is not known, or not the affair of this one.
     agreed_keep_for: Option<Duration>,
     /// Somebody has deleted the newest backup, and no other one has followed yet.
     has_lost_backup: bool,

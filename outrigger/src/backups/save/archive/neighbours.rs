@@ -9,7 +9,7 @@ use raft::archive::Catalogue;
 use raft::internal::backups_in;
 
 use crate::backups::places;
-use crate::backups::succession::NOTE;
+use crate::backups::succession::STOPPED;
 
 /// An idle cluster writes one backup a day.
 const SILENT_MS: u64 = 25 * 3_600_000;
@@ -23,20 +23,20 @@ struct Neighbour {
     /// New files come after it, so a look costs one request.
     last_file: Option<String>,
     written_ms: u64,
-    is_replaced: bool,
+    has_stopped: bool,
 }
 
 impl Neighbour {
     fn look(&mut self, folder: &Bucket) -> Result<()> {
         let mut files = Catalogue::default();
-        let mut has_note = false;
+        let mut has_stopped = false;
         let listed = folder.each_file_after(self.last_file.as_deref(), |name| {
-            has_note |= name == NOTE;
+            has_stopped |= name == STOPPED;
             files.add_named(name);
         });
         listed.map_err(|error| anyhow!("cannot list {}: {error}", folder.address()))?;
 
-        self.is_replaced = has_note;
+        self.has_stopped = has_stopped;
         for name in files.entries().chain(&backups_in(&files)) {
             self.written_ms = self.written_ms.max(name.point().time_ms);
             self.last_file = self.last_file.take().max(Some(name.to_string()));
@@ -65,7 +65,7 @@ impl Neighbours {
     /// Returns those that have written lately, and after this cluster has begun. A predecessor that stays off has not.
     pub(super) fn rivals(&self, own_since_ms: u64) -> Vec<String> {
         let since_ms = own_since_ms.max(wall_clock_ms().saturating_sub(SILENT_MS));
-        let writing = self.0.iter().filter(|(_, it)| it.written_ms > since_ms && !it.is_replaced);
+        let writing = self.0.iter().filter(|(_, it)| it.written_ms > since_ms && !it.has_stopped);
         writing.map(|(id, _)| id.clone()).collect()
     }
 }

@@ -9,9 +9,9 @@ use protocol::wall_clock_ms;
 use serde::{Deserialize, Serialize};
 
 /// In the folder of a cluster.
-const CLAIM: &str = "keep-for";
+pub(super) const CLAIM: &str = "keep-for";
 const HOUR_MS: u64 = 3_600_000;
-/// An archiver renews its claim after this time, and others respect it for twice as long.
+/// An archiver beside the nodes renews its claim after this time, and others respect it for twice as long.
 const RENEWAL_MS: u64 = 24 * HOUR_MS;
 
 /// How far back an archive must reach.
@@ -29,7 +29,7 @@ pub(super) struct Rule {
 struct Claim {
     keep_for_ms: u64,
     time_ms: u64,
-    /// The nodes have one setting, so their archiver may shorten its own claim at once.
+    /// The archiver of the nodes shares its folder with nobody, and its claim never expires.
     is_of_node: bool,
 }
 
@@ -60,7 +60,8 @@ impl Rule {
 }
 
 /// Returns how long the files of this folder must be kept: for the `own` time, or for the longer one of another archiver.
-pub(super) fn agree(folder: &Bucket, own: Duration, is_of_node: bool) -> Result<Duration> {
+/// `None` if only the nodes delete there.
+pub(super) fn agree(folder: &Bucket, own: Duration, is_of_node: bool) -> Result<Option<Duration>> {
     let failed = |error| anyhow!("cannot use {}/{CLAIM}: {error}", folder.address());
     let known = match folder.read_note(CLAIM) {
         Ok(json) => json.and_then(|json| serde_json::from_slice::<Claim>(&json).ok()),
@@ -75,18 +76,21 @@ pub(super) fn agree(folder: &Bucket, own: Duration, is_of_node: bool) -> Result<
     };
 
     let now_ms = wall_clock_ms();
-    if let Some(Claim { keep_for_ms, time_ms, is_of_node: was_of_node }) = known {
-        let age_ms = now_ms.abs_diff(time_ms);
-        let is_own = is_of_node && was_of_node;
-        let is_longer = keep_for_ms > in_ms(own) && age_ms < 2 * RENEWAL_MS && !is_own;
-        if is_longer || keep_for_ms == in_ms(own) && age_ms < RENEWAL_MS {
-            return Ok(Duration::from_millis(keep_for_ms));
+    match known {
+        Some(claim) if claim.is_of_node => return Ok(is_of_node.then_some(own)),
+        Some(Claim { keep_for_ms, time_ms, .. }) if !is_of_node => {
+            let age_ms = now_ms.abs_diff(time_ms);
+            let is_longer = keep_for_ms > in_ms(own) && age_ms < 2 * RENEWAL_MS;
+            if is_longer || keep_for_ms == in_ms(own) && age_ms < RENEWAL_MS {
+                return Ok(Some(Duration::from_millis(keep_for_ms)));
+            }
         }
+        Some(_) | None => {}
     }
 
     let json = serde_json::to_vec(&Claim { keep_for_ms: in_ms(own), time_ms: now_ms, is_of_node })?;
     folder.put(CLAIM, &json[..], json.len() as u64).map_err(failed)?;
-    Ok(own)
+    Ok(Some(own))
 }
 
 #[cfg(test)]

@@ -4,11 +4,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
 use bucket::Bucket;
+use protocol::client::operator::Request;
 use protocol::internal::lineage::{LEVEL, Lineage};
 use raft::internal::backups_in;
 
-use super::{Archiver, NEIGHBOUR_INTERVAL, NOTE_INTERVAL, retention};
-use crate::backups::succession::{self, NOTE};
+use super::retention::{self, CLAIM};
+use super::{Archiver, NEIGHBOUR_INTERVAL, NOTE_INTERVAL};
+use crate::backups::succession::{self, NOTE, STOPPED};
 use crate::base::output::eprint_line;
 use crate::base::waiting::pause;
 
@@ -18,12 +20,32 @@ const QUICK_TRIES: u32 = 6;
 /// The leader writes the entry of the fence within this time.
 const FENCE_TIME: Duration = Duration::from_secs(1);
 
+/// Tells the other clusters below the prefix whether this one has stopped. `shown` is what they were told last.
+fn show_fence(folder: &Bucket, lineage: &Lineage, shown: &mut Option<bool>) -> Result<()> {
+    let is_fenced = lineage.fence.is_some();
+    let told = if *shown == Some(is_fenced) {
+        Ok(())
+    } else if is_fenced {
+        folder.put(STOPPED, std::io::empty(), 0)
+    } else if lineage.overruled.is_empty() {
+        Ok(())
+    } else {
+        folder.delete([STOPPED.to_owned()])
+    };
+    told.map_err(|error| anyhow!("cannot change {}/{STOPPED}: {error}", folder.address()))?;
+    *shown = Some(is_fenced);
+    Ok(())
+}
+
 impl Archiver {
     pub(super) fn keep_watching(&self, folder: &Bucket) -> ! {
         let mut failures = 0;
         let mut agreed_at = None;
+        let mut shown_fence = None;
         loop {
-            let successor = self.look_for_successor(folder);
+            let successor = self
+                .look_for_successor(folder)
+                .and_then(|lineage| show_fence(folder, &lineage, &mut shown_fence));
             let files = self
                 .agree_on_keeping(folder, &mut agreed_at)
                 .and_then(|()| self.look_for_backup(folder));
@@ -38,10 +60,16 @@ impl Archiver {
         }
     }
 
-    fn look_for_successor(&self, folder: &Bucket) -> Result<()> {
+    fn look_for_successor(&self, folder: &Bucket) -> Result<Lineage> {
         let found = succession::read_note(folder, &format!("{:032x}", self.cluster));
         let note = found.inspect_err(|_| self.progress().is_replaced = None)?;
-        let tell = || self.save.source.find()?.note_successor(note.as_ref());
+        // Another archiver may write to another bucket, where it proves nothing that there is no note.
+        let request = if note.is_some() || self.save.of_node {
+            Request::NoteSuccessor { note: note.clone() }
+        } else {
+            Request::Lineage
+        };
+        let tell = || self.save.source.find()?.lineage_after(&request);
         if note.is_some() {
             self.progress().is_replaced = Some(true);
         }
@@ -68,13 +96,19 @@ impl Archiver {
             }
         }
         self.progress().is_replaced = Some(lineage.fence.is_some());
-        Ok(())
+        Ok(lineage)
     }
 
     fn agree_on_keeping(&self, folder: &Bucket, agreed_at: &mut Option<Instant>) -> Result<()> {
         if agreed_at.is_none_or(|at| at.elapsed() >= NEIGHBOUR_INTERVAL) {
             let keep_for = retention::agree(folder, self.save.keep_for, self.save.of_node)?;
-            self.progress().agreed_keep_for = Some(keep_for);
+            if keep_for.is_none() && agreed_at.is_none() {
+                eprint_line(&format!(
+                    "warning: the nodes keep {0}, so this process deletes nothing there. If they no longer do, delete {0}/{CLAIM}",
+                    folder.address()
+                ));
+            }
+            self.progress().agreed_keep_for = keep_for;
             *agreed_at = Some(Instant::now());
         }
         Ok(())
