@@ -196,7 +196,22 @@ FRACTIONS = [
     func.coalesce(MEAN, 0) * 100,
     MEAN,
 ]
+NEARLY_HALF = 2.4999999999999996  # Its 15 certain digits are 2.5.
+# Each is a float in PostgreSQL, whatever type SQLAlchemy gives it.
+FLOATS = [
+    *(sa.literal(NEARLY_HALF, type_) for type_ in (None, sa.Double, sa.Numeric, sa.Numeric(9, 2))),
+    sa.type_coerce(NEARLY_HALF, sa.Numeric),
+    sa.cast(NEARLY_HALF, sa.Numeric),
+    sa.cast(NEARLY_HALF, sa.Numeric(4)),
+    C.rate - 4e-16,
+    sa.select(OTHER.c.rate - 4e-16).scalar_subquery(),
+    func.coalesce(C.rate - 4e-16, C.exact),
+    func.coalesce(C.whole, NEARLY_HALF),
+    sa.case((C.is_due, NEARLY_HALF), else_=C.exact),
+    sa.case((C.is_due, NEARLY_HALF)),
+]
 STORED_EXPRESSIONS = [
+    *({name: value} for name in ("exact", "whole") for value in FLOATS),
     *(
         {"small": value}
         for value in (
@@ -239,6 +254,7 @@ EXPRESSIONS = [
         for type_ in (sa.BigInteger, sa.Numeric)
     ),
     *(sa.cast(value, sa.Integer) for value in (*FRACTIONS, 2.5, Decimal("2.5"), "12")),
+    *(sa.cast(NEARLY_HALF, type_) for type_ in (sa.Numeric, sa.Numeric(4))),
     *(
         sa.cast(text, type_)
         for text in (func.substr(C.code, 2), func.substr(C.note, 1, 2), func.trim(C.note))
@@ -338,6 +354,14 @@ def comparable(value: Any) -> Any:
     return repr(value.normalize()) if isinstance(value, Decimal) else repr(value)
 
 
+def with_parameters(value: Any) -> Any:
+    """The text of an expression of SQL. Any other value shows itself."""
+    if not isinstance(value, sa.ColumnElement):
+        return value
+    compiled = value.compile()
+    return " ".join(f"{compiled} {compiled.params} as {value.type}".split())
+
+
 def outcome(db: orm.Session, dialect: Any, write: Write) -> Any:
     """Returns what a statement gives, or else the rows that the models then read. A failure to read them is no refusal."""
     try:
@@ -379,7 +403,8 @@ class Databases(NamedTuple):
         )
 
     def judge_values(self, way: str, values: dict[str, Any]) -> tuple[str, str]:
-        return self.judge(f"{way} {values}", lambda db, dialect: WAYS[way](db, dialect, values))
+        shown = {name: with_parameters(value) for name, value in values.items()}
+        return self.judge(f"{way} {shown}", lambda db, dialect: WAYS[way](db, dialect, values))
 
 
 @pytest.fixture(scope="module")
@@ -419,6 +444,9 @@ def test_column_stores_what_postgresql_stores(databases: Databases) -> None:
     tricky = [
         {"cents": 19.99 * 100},
         {"cents": "abc"},
+        {"exact": 19.99 * 100},
+        {"whole": NEARLY_HALF},
+        {"exact": True},
         {"price": Decimal("-0.001")},
         {"state": "Paid"},
         {"code": "abcde"},

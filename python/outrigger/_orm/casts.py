@@ -77,8 +77,7 @@ class Casts:
         if target is Kind.FLOAT and source in (Kind.TEXT, Kind.UNKNOWN) and has_guards:
             return Sql("CAST({} AS REAL)", guards.readable(it, target))
         if target is Kind.DECIMAL:
-            value = Sql(_CERTAIN_DIGITS, it) if source is Kind.FLOAT and has_guards else it
-            return self._decimals.converted(value, type_)
+            return self._decimals.converted(self._with_certain_digits(it), type_)
         if target is Kind.UUID and source is not Kind.UUID:
             return _without_dashes(guards.readable(it, target) if has_guards else it)
         if target is Kind.BOOLEAN and source is Kind.INTEGER:
@@ -90,6 +89,17 @@ class Casts:
         if target is Kind.JSON:  # CAST would make a number of it.
             return it if source is Kind.JSON else Sql("json({})", it)
         return self._as_text(it, source) if target is Kind.TEXT else None
+
+    def is_float(self, it: Any) -> bool:
+        """Whether an amount gets only the 15 certain digits of it, because PostgreSQL has a float."""
+        has_float = self._kinds.of(it) is Kind.FLOAT or self._kinds.comes_from_float(it)
+        return has_float and self._kinds.has_guards
+
+    def _with_certain_digits(self, it: Any) -> Any:
+        if not self.is_float(it):
+            return it
+        is_amount = self._kinds.of(it) is Kind.DECIMAL
+        return Sql(_CERTAIN_DIGITS, Sql("CAST({} AS REAL)", it) if is_amount else it)
 
     def _as_integer(self, it: Any, source: Kind) -> Any:
         if not self._kinds.has_edition:

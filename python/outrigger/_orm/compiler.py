@@ -40,7 +40,7 @@ from .kinds import (
     others,
     selects,
 )
-from .stored import processor
+from .stored import amount_processor, processor
 from .times import Times, name_of, padded
 from .unlisted import check_operator, check_order, check_texts
 
@@ -113,6 +113,8 @@ class Compiler(SQLiteCompiler):
 
         # The type of the column, by the key of the parameter.
         self._stored_parameters: dict[str, Any] = {}
+        # The same with the parameter's own type, for those of which SQL makes an amount.
+        self._amount_parameters: dict[str, Any] = {}
         # The keys of the parameters of `text()` that have no type.
         self.text_parameters: set[str] = set()
         # The depth of each union, and its columns that mix amounts with integers.
@@ -443,6 +445,7 @@ class Compiler(SQLiteCompiler):
         is_integer = {self.kinds.of(value), self.kinds.of_type(cast.type)} == {Kind.INTEGER}
         if isinstance(value, elements.BindParameter) and is_integer and self.kinds.has_guards:
             self._stored_parameters[value.key] = value.type  # It may be a float or a `Decimal`.
+        self._note_amounts(value, cast.type)
 
         found = self._casts.cast(value, cast.type)
         return super().visit_cast(cast, **kw) if found is None else self.process(found, **kw)
@@ -456,9 +459,17 @@ class Compiler(SQLiteCompiler):
             type_ = it.type if it._is_crud else self._stored_parameters.get(it.key)
             if type_ is not None and (convert := processor(self.kinds, type_, found.get(name))):
                 found[name] = convert
+            elif (own := self._amount_parameters.get(it.key)) is not None:
+                found[name] = amount_processor(self.kinds, own, found.get(name))
             elif it.key in self.text_parameters and name not in found:
                 found[name] = uuids.marked
         return found
+
+    def _note_amounts(self, value: Any, target: Any) -> None:
+        """A parameter of the type `Numeric` can get a float, whose uncertain digits must not count."""
+        is_amount = self.kinds.of(value) is self.kinds.of_type(target) is Kind.DECIMAL
+        if is_amount and self.kinds.has_guards:
+            self._amount_parameters |= {it.key: it.type for it in _chosen_parameters(value)}
 
     def _needs_cast(self, it: Any, type_: Any) -> bool:
         return self.stored(it, type_, may_check=False) is not it
@@ -471,6 +482,7 @@ class Compiler(SQLiteCompiler):
             return it
         value, target = _typed(it, type_), self.kinds.of_type(type_)
         kinds = {self.kinds.of(value), target}
+        self._note_amounts(value, type_)
         if isinstance(value, elements.BindParameter) and len(kinds) == 1:
             if target is not Kind.DECIMAL:  # With the edition, SQL rounds it.
                 self._stored_parameters[value.key] = type_
@@ -483,7 +495,10 @@ class Compiler(SQLiteCompiler):
         if target is Kind.DECIMAL and self.kinds.has_edition:
             scale = self._decimals.scale(type_)
             fits = is_stored(it) and len(kinds) == 1 and self._decimals.scale(value.type) == scale
-            return it if fits or scale is None else self._casts.converted(value, type_)
+            # Where nothing can be converted, further digits are no reason to refuse a statement.
+            has_uncertain_digits = may_check and self._casts.is_float(value)
+            stays = (fits or scale is None) and not has_uncertain_digits
+            return it if stays else self._casts.converted(value, type_)
         is_of_dates = Kind.DATE in kinds and len(kinds) == 2 and kinds <= DATED
         is_cast = self.kinds.has_edition and self.kinds.of(value) in _CAST_TO.get(target, ())
         return self._casts.converted(value, type_) if is_of_dates or is_cast else it
@@ -572,6 +587,14 @@ def _value_and_label(column: str) -> tuple[str, str]:
     if not (name := _LAST_NAME.search(column)):
         return column, ""
     return column[: name.start()] if name[1] == " AS " else column, f" AS {name[2]}"
+
+
+def _chosen_parameters(it: Any) -> list[Any]:
+    """Returns the parameters whose value an expression can give as it is."""
+    it = getattr(it, "typed_expression", it)
+    if isinstance(it, elements.BindParameter):
+        return [it]
+    return [parameter for part in choices(it) for parameter in _chosen_parameters(part)]
 
 
 def _given_keys(insert: Any) -> set[str]:

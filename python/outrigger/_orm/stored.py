@@ -46,14 +46,27 @@ def processor(kinds: Kinds, type_: Any, write: Processor | None) -> Processor | 
         return then(_float)
     if kind is Kind.DECIMAL:
         scale = Decimals(kinds).scale(type_)
-        own = in_place_of(type_._variant_mapping.get("sqlite", type_), _Amount())
-        exact = own.bind_processor(kinds.dialect) if kinds.has_edition else first
+        exact = amount_processor(kinds, type_, write) if kinds.has_edition else first
         return exact if scale is None else rounding(exact, scale)
     if kind is Kind.TEXT and kinds.has_edition:
         return then(lambda value: _text(value, stored.length))
     if kind in (Kind.DATE, *TIMES) and stored is type_:
         return lambda value: first(_time(value, kind))
     return write
+
+
+def amount_processor(kinds: Kinds, type_: Any, write: Processor | None) -> Processor:
+    """Returns what converts a value that becomes an amount. It does not round to a scale."""
+    if kinds.of_type(type_) is Kind.DECIMAL:
+        own = in_place_of(type_._variant_mapping.get("sqlite", type_), _Amount())
+        write_amount: Processor = own.bind_processor(kinds.dialect)
+        return write_amount
+
+    def write_certain(value: Any) -> Any:
+        written = write(value) if write else value
+        return float(f"{written:.15g}") if isinstance(written, float) else written
+
+    return write_certain
 
 
 def _refusal(value: Any, column: str) -> Exception:
