@@ -96,6 +96,14 @@ class Unknown(Exception):
     """The command may have been applied, or may be applied later. Read the data to find out."""
 
 
+def _text_of(error: BaseException, show: typing.Callable[[object], str] = str) -> str:
+    """A request must get its answer, even if the class of the program's exception fails to make a text."""
+    try:
+        return show(error)
+    except BaseException:  # Even SystemExit must not cost the answer.
+        return "<exception str() failed>"
+
+
 # ---- The replicated program ---------------------------------------------------------------------
 
 
@@ -558,7 +566,7 @@ class _Program:
                 raise TypeError("apply and performed must not be async, or use yield")
         except Refused as reason:
             is_refused = True
-            self.note("refusals", work, entry, str(reason))
+            self.note("refusals", work, entry, _text_of(reason))
         except Exception as error:
             is_fatal = self.is_test or _is_of_the_machine(error)
             if self.keeps and not before and not is_fatal:  # Outrigger rebuilds the state.
@@ -620,7 +628,7 @@ class _Program:
 def _report(error):
     """Logs an exception after which the program can continue. Returns its short text."""
     traceback.print_exc()
-    return f"{type(error).__name__}: {error}"
+    return f"{type(error).__name__}: {_text_of(error)}"
 
 
 # SQLite reports the mistakes of a statement in the same class as a full disk.
@@ -663,7 +671,7 @@ def _result(machine, function, argument, *entry):
     try:
         result = function(_argument(machine, argument), *entry)
     except Refused as reason:
-        return {"refused": str(reason)}
+        return {"refused": _text_of(reason)}
     return _encode(result)
 
 
@@ -675,7 +683,7 @@ def _encode(result: Any) -> Any:
     try:
         text = json.dumps(result)
     except (TypeError, ValueError) as error:
-        raise TypeError(f"the result is not JSON: {error}") from None
+        raise TypeError(f"the result is not JSON: {_text_of(error)}") from None
     if "NaN" in text or "Infinity" in text:  # JSON has neither. JavaScript writes null, too.
         text = json.dumps(json.loads(text, parse_constant=lambda _: None))
     return text
@@ -700,7 +708,7 @@ def _perform(machine: Any, effect: Effect) -> Any:
     except Unavailable:
         raise  # It is tried again.
     except Refused as reason:
-        return {"refused": str(reason)[:_MAX_ITEM_BYTES]}
+        return {"refused": _text_of(reason)[:_MAX_ITEM_BYTES]}
     finally:
         del kind.state
         if own:
@@ -712,7 +720,7 @@ def _perform(machine: Any, effect: Effect) -> Any:
     try:
         return "" if result is None else _encode(result)[:_MAX_ITEM_BYTES]
     except (TypeError, RecursionError) as error:  # An exception would repeat the effect for ever.
-        return {"refused": f"done, but {error}"}
+        return {"refused": f"done, but {_text_of(error)}"}
 
 
 def _take_over_process() -> tuple[int, int]:
@@ -1490,7 +1498,7 @@ def _save_in_child(program, file, pipe):
         program.save(file)
         report = {"file": True}, ""
     except Exception as error:
-        report = {"error": f"{type(error).__name__}: {error}"}, traceback.format_exc()
+        report = {"error": f"{type(error).__name__}: {_text_of(error)}"}, traceback.format_exc()
     fcntl.fcntl(pipe, fcntl.F_SETFL, 0)  # A read from the pipe would send SIGIO, too.
     with open(pipe, "w", closefd=False) as output:  # Stays open until the memory is free.
         json.dump(report, output)

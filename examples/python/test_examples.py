@@ -192,6 +192,23 @@ class Helper(ProgramTest):
         self.assertEqual(status, 1)
         self.assertIn("ZeroDivisionError", errors)
 
+    def test_exception_without_a_text_is_reported_like_any_other(self):
+        probe = self.probe("""
+            def query(self, query, *_):
+                import outrigger
+                base = outrigger.Refused if query == "refuse" else Exception
+                raise type("Mute", (base,), {"__str__": lambda it: it.missing})
+            apply = query
+            def perform(self, effect):
+                self.query(effect.name)
+        """)
+        text = "<exception str() failed>"
+        effect = {"id": "1-0", "time_ms": 0, "data": None}
+        self.assertEqual(probe.apply("refuse"), [{"refused": text}])
+        self.assertEqual(probe.query("fail"), {"refused": f"Mute: {text}"})
+        self.assertEqual(probe.ask("perform", effect={**effect, "name": "fail"}, attempt=1), {"error": f"Mute: {text}"})
+        self.assertEqual(probe.ask("perform", effect={**effect, "name": "refuse"}, attempt=1), {"result": {"refused": text}})
+
     def test_error_of_the_machine_blames_no_command(self):
         for cause in ("OSError(28, 'full')", "MemoryError()", "sqlite3.OperationalError('full')"):
             probe = self.probe(f"""

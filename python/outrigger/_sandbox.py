@@ -14,6 +14,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 import msgspec
 
 from ._base.effect import Effect
+from ._base.errors import _text_of
 from ._client.app_clients import Caller
 from ._functions.refusals import refusal
 from ._functions.transaction import EPOCH, MILLISECOND, Reader, Transaction, Workflow
@@ -239,7 +240,7 @@ class Sandbox(Caller):
     def _order(self, new_app: App | None = None, /, **order: Any) -> None:
         def report(error: Exception, _: Request) -> str:
             raised.append(error)
-            return repr(error)
+            return _text_of(error, repr)
 
         raised, requests, answers = list[Exception](), self._node.stdout, self._node.stdin
         assert requests and answers

@@ -3,6 +3,7 @@
 import builtins
 import json
 import re
+import select
 import subprocess
 import sys
 import traceback
@@ -113,6 +114,76 @@ def test_traceback_of_an_effect_begins_in_the_effect(tmp_path: Path, op: str, na
         print(json.dumps(request), file=it.stdin, flush=True)
         text = json.loads(it.stdout.readline())["traceback"]
     assert re.findall(r"line \d+, in (.*)", text) == [name] and text.endswith("OSError: down")
+
+
+MUTE_PROGRAM = """
+from dataclasses import dataclass
+from outrigger import App, Refused
+
+app = App("test", {}, edition=2027)
+
+class Mute(BASE):
+    def __str__(self):
+        BODY
+    __repr__ = __str__
+
+@dataclass
+class Unreadable:
+    def __post_init__(self):
+        raise Mute("text")
+
+def fail(_) -> None:
+    raise Mute("text")
+
+async def fail_async(_) -> None:
+    raise Mute("text")
+
+app.command(name="command")(lambda tx: fail(tx))
+app.query(name="query")(lambda db: fail(db))
+app.effect(fail)
+app.effect(fail_async)
+
+@app.effect
+def unfit(effect, value: Unreadable) -> None: ...
+
+@app.workflow
+async def workflow(flow) -> None:
+    fail(flow)
+
+if __name__ == "__main__":
+    app.run()
+"""
+UNREADABLE = {"value": {}}
+MUTE_REQUESTS = [
+    *({"op": op, "effect": {"id": "1-0", "name": name, "time_ms": 0, "data": data}}
+      for op in ("begin", "perform") for name, data in {"fail_async": {}, "fail": {}, "unfit": UNREADABLE}.items()),
+    *({"op": "run", "kind": kind, "name": name, "workflow": {"waits": [], "id": "1", "started_ms": 0}}
+      for kind, name in {"command": "command", "step": "command", "query": "query", "workflow": "workflow"}.items()),
+    {"op": "inspect", "kind": "effect", "name": "unfit", "args": UNREADABLE},
+]
+
+
+@pytest.mark.parametrize(("base", "body"), [
+    ("Exception", "raise RuntimeError"), ("Exception", "raise SystemExit"), ("Refused", "return self.missing"), ("Refused", "return 7")])
+def test_each_request_gets_its_answer_if_an_exception_has_no_text(tmp_path: Path, base: str, body: str) -> None:
+    (tmp_path / "app.py").write_text(MUTE_PROGRAM.replace("BASE", base).replace("BODY", body))
+    with subprocess.Popen([sys.executable, tmp_path / "app.py"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
+        for request in MUTE_REQUESTS:
+            print(json.dumps({**request, "level": 13}), file=program.stdin, flush=True)
+            assert select.select([program.stdout], [], [], 60)[0], request
+
+            end = json.loads(program.stdout.readline())
+            end.pop("traceback", None)
+            assert "<exception str() failed>" in str(end), request
+            assert ("refused" in str(end)) == (base == "Refused" and request["op"] != "inspect" and "kind': 'unfit" not in str(end))
+
+
+def test_sandbox_raises_an_exception_that_has_no_text() -> None:
+    program: dict[str, Any] = {"__name__": __name__}
+    exec(MUTE_PROGRAM.replace("BASE", "Exception").replace("BODY", "raise RuntimeError"), program)  # noqa: S102
+    command = program["app"].command(name="mute")(lambda tx: program["fail"](tx))
+    with outrigger.Sandbox(program["app"]) as sandbox, pytest.raises(program["Mute"]):
+        sandbox.call(command)
 
 
 def test_frames_of_a_place_are_formatted_once(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,6 +1,6 @@
 // The attributes of a refusal, on their way from a step or a child to its workflow, or from a command to its client.
 
-const { Refused, namesForClients } = require('./errors.js');
+const { Refused, messageOf, namesForClients } = require('./errors.js');
 const { MAX_VALUE_BYTES, parse, stringify } = require('./json.js');
 const { findLoss } = require('./losses.js');
 const { setAt } = require('./trees.js');
@@ -47,9 +47,7 @@ function writeAttributes(refusal, program) {
     try {
       json = stringify({ [key]: value }, owner);
     } catch (error) {
-      program.complain(
-        `a workflow would not get an attribute of ${/** @type {Error} */ (error).message}`,
-      );
+      program.complain(`a workflow would not get an attribute of ${messageOf(error)}`);
       return [];
     }
     program.complain(findLoss({ [key]: value }, parse(json), owner));

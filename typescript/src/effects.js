@@ -1,6 +1,6 @@
 // The options of effects, and their tries.
 
-const { QueryFailed, Refused, Unavailable, toReason } = require('./errors.js');
+const { QueryFailed, Refused, Unavailable, messageOf, toReason } = require('./errors.js');
 const { typeOf } = require('./json.js');
 const { Stop } = require('./stops.js');
 const { tracebackOf } = require('./tracebacks.js');
@@ -90,7 +90,7 @@ async function begin(program, request, report) {
   try {
     work = prepare(program, request);
   } catch (error) {
-    return { ...failure(error, /** @type {Error} */ (error).message), kind: 'unfit' };
+    return { ...failure(error, messageOf(error)), kind: 'unfit' };
   }
   const [{ stop }, timeoutMs] = [work, request.timeout_ms ?? MAX_DELAY_MS];
   const abort = () => {
@@ -133,7 +133,7 @@ async function attempt({ it, args, stop }, request, report) {
     const errors = membersOf(error, program.hasNewRules ? MAX_NESTING : 0);
     // With `Promise.any`, one way that can still succeed is enough.
     if (!errors.length || !errors.every(givesUp)) return failure(error, report(error));
-    return { result: { refused: toReason(errors[0].message) } };
+    return { result: { refused: toReason(messageOf(errors[0])) } };
   } finally {
     stop.end();
   }

@@ -59,6 +59,21 @@ const REFUSALS = [
 const toReason = (text) => Buffer.from(text.slice(0, 1 << 16)).toString();
 
 /**
+ * A request must get its answer, even if a getter or `toString` of the program's exception throws.
+ * @param {() => unknown} read
+ */
+function safeText(read) {
+  try {
+    return `${read()}`;
+  } catch {
+    return 'The exception cannot be described, because reading it throws another one';
+  }
+}
+
+/** A program can throw any value. @param {any} error */
+const messageOf = (error) => safeText(() => error?.message ?? error);
+
+/**
  * Returns a refusal as the class that the program has thrown.
  * @param {string} reason as the node gives it
  * @param {readonly Function[]} own the classes of the program
@@ -127,10 +142,12 @@ module.exports = {
   Unavailable,
   Unknown,
   WorkflowExists,
+  messageOf,
   nameByKeys,
   namesForClients,
   objectIn,
   refusal,
   refusalOfKind,
+  safeText,
   toReason,
 };

@@ -1,6 +1,6 @@
 const { isDeepStrictEqual } = require('./builtins.js').util;
 const { Defaults, MEMBER, unpack, withDefaults } = require('./defaults.js');
-const { InvalidArguments, Refused } = require('./errors.js');
+const { InvalidArguments, Refused, messageOf } = require('./errors.js');
 const { isPlainObject, parse, stringify, typeOf } = require('./json.js');
 const { findLoss } = require('./losses.js');
 const { fromTexts } = require('./texts.js');
@@ -128,9 +128,7 @@ class Handle {
       const advice = this.program.isProof
         ? `. If a field has a new name, ${lineToRename(option)}`
         : '';
-      throw new TypeError(
-        `the ${subject} invalid: ${/** @type {Error} */ (error).message}${advice}`,
-      );
+      throw new TypeError(`the ${subject} invalid: ${messageOf(error)}${advice}`);
     }
     const { dropped = [] } = this.options;
     const lost = findUnread(stored, checked, check).find(
@@ -201,7 +199,7 @@ class Handle {
       if (this.program.isStrict) this.checkWhole('result', parse(json));
       arrived = this.readResult(parse(json));
     } catch (error) {
-      problem = /** @type {Error} */ (error).message;
+      problem = messageOf(error);
     }
     if (this.options.result && !isDeepStrictEqual(withNumbers(arrived), withNumbers(parse(json)))) {
       this.program.complain(

@@ -3,7 +3,7 @@
 const { isGeneratorObject } = require('./builtins.js').types;
 const { writeAttributes, writeForClient } = require('./attributes.js');
 const { LEVEL_OF_EDITION, NEEDS_LEVEL } = require('./edition.js');
-const { NotFound, Refused, toReason } = require('./errors.js');
+const { NotFound, Refused, messageOf, safeText, toReason } = require('./errors.js');
 const { parse } = require('./json.js');
 const { Replay } = require('./replay.js');
 const { surveyWorkflow } = require('./source.js');
@@ -175,10 +175,11 @@ class Program {
       } catch (problem) {
         error = problem;
       }
-      const isTrouble = runsOnce(run) && TROUBLES.includes(/** @type {any} */ (error)?.code);
+      const isTrouble = runsOnce(run) && TROUBLES.includes(codeOf(error));
       if (isRefusal(run, error)) {
         notice?.(error);
-        end = membersOf({ refused: toReason(error.message), kind: error.constructor.name }) + data;
+        end =
+          membersOf({ refused: toReason(messageOf(error)), kind: error.constructor.name }) + data;
       } else {
         isTimeless = false;
         end = membersOf({
@@ -205,7 +206,7 @@ class Program {
       );
     } catch (error) {
       throw new TypeError(
-        `workflow ${workflow} has not yet received its message ${name}: ${/** @type {Error} */ (error).message}`,
+        `workflow ${workflow} has not yet received its message ${name}: ${messageOf(error)}`,
       );
     }
   }
@@ -240,7 +241,7 @@ class Program {
       (it.effect ?? it).readArgs(args);
       return {};
     } catch (error) {
-      return { error: toReason(/** @type {Error} */ (error).message) };
+      return { error: toReason(messageOf(error)) };
     }
   }
 
@@ -255,6 +256,9 @@ class Program {
     );
   }
 }
+
+/** @param {any} error */
+const codeOf = (error) => safeText(() => error?.code);
 
 /** @param {object} fields */
 const membersOf = (fields) => JSON.stringify(fields).slice(1, -1);
@@ -280,4 +284,4 @@ function addSchema(schemas, name, schema) {
   return { $ref };
 }
 
-module.exports = { Program, SHORTAGES, runsOnce };
+module.exports = { Program, SHORTAGES, codeOf, runsOnce };

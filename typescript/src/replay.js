@@ -3,7 +3,7 @@
 const { isGeneratorObject } = require('./builtins.js').types;
 const { checkKnown, withAttributes, writeAttributes } = require('./attributes.js');
 const { Changes } = require('./changes.js');
-const { Refused, refusalOfKind, toReason } = require('./errors.js');
+const { Refused, messageOf, refusalOfKind, toReason } = require('./errors.js');
 const { Flow } = require('./flow.js');
 const { typeOf } = require('./json.js');
 const { Again, Group, Step } = require('./steps.js');
@@ -175,7 +175,7 @@ class Replay {
       const number = this.#journal.waits.flatMap((it) => it.steps).indexOf(stored) + 1;
       throw new TypeError(
         `the stored value of step ${number} of ${this.#workflow.name}, ${step.title}, ` +
-          `does not fit: ${/** @type {Error} */ (error).message}`,
+          `does not fit: ${messageOf(error)}`,
       );
     }
   }
@@ -201,7 +201,7 @@ class Replay {
     this.#notice?.(error);
     // A refusal from the journal keeps its kind, also if this version lacks the class.
     const kind = error.constructor === Refused ? error.name : error.constructor.name;
-    const members = JSON.stringify({ kind, detail: toReason(error.message) }).slice(1, -1);
+    const members = JSON.stringify({ kind, detail: toReason(messageOf(error)) }).slice(1, -1);
     const data = this.#journal.is_child ? writeAttributes(error, this.#workflow.program) : '';
     return `"refused":{${members}${data}}`;
   }

@@ -6,7 +6,7 @@ const { tmpdir } = require('./builtins.js').os;
 const { join, resolve } = require('./builtins.js').path;
 const { programOf } = require('./app.js');
 const { LEVEL_OF_EDITION } = require('./edition.js');
-const { REFUSALS, refusal } = require('./errors.js');
+const { REFUSALS, refusal, safeText } = require('./errors.js');
 const { findExecutable } = require('./executable.js');
 const { Handle } = require('./handle.js');
 const { MAX_VALUE_BYTES, parse, stringify } = require('./json.js');
@@ -139,7 +139,9 @@ class Sandbox {
     /** @param {unknown} error */
     const report = (error) => {
       errors.push(error);
-      return error instanceof Error ? `${error}` : 'it has thrown a value that is no Error';
+      return error instanceof Error
+        ? safeText(() => error)
+        : 'it has thrown a value that is no Error';
     };
     /** @param {Error} refused */
     const notice = ({ constructor: kind }) => {

@@ -3,10 +3,11 @@
 const { fs } = require('./builtins.js');
 const { inspect } = require('./builtins.js').util;
 const { begin, perform } = require('./effects.js');
+const { safeText } = require('./errors.js');
 const { describeFiles } = require('./files.js');
 const { parse } = require('./json.js');
 const { Pipe } = require('./pipe.js');
-const { SHORTAGES, runsOnce } = require('./program.js');
+const { SHORTAGES, codeOf, runsOnce } = require('./program.js');
 const { Tracebacks, logStray } = require('./tracebacks.js');
 
 /** @param {string} name @param {import('./program.js').Program} program */
@@ -21,7 +22,7 @@ function serve(name, program) {
   /** @param {unknown} error */
   function reportRarely(error) {
     tracebacks.log(error);
-    return textOf(error);
+    return safeText(() => textOf(error));
   }
 
   /** @param {any} request */
@@ -47,7 +48,7 @@ function serve(name, program) {
     setBlocking(process.stdin, true);
     program.run(request, pipe, (error) => {
       // The program restarts, and runs it again. About a command, a majority decides.
-      const isShortage = SHORTAGES.includes(/** @type {any} */ (error)?.code);
+      const isShortage = SHORTAGES.includes(codeOf(error));
       if (request.work && isShortage && !runsOnce(request)) throw error;
       return reportRarely(error);
     });

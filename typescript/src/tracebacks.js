@@ -1,6 +1,7 @@
 // Describes exceptions for the node, and keeps a bug that each client meets from filling the log.
 
 const { inspect } = require('./builtins.js').util;
+const { safeText } = require('./errors.js');
 const { withSources } = require('./sourcemaps.js');
 
 const QUIET_MS = 60_000;
@@ -21,12 +22,7 @@ const shortened = new Map();
  * @param {unknown} error
  */
 function tracebackOf(error) {
-  let text = 'The exception cannot be described, because reading it throws another one';
-  try {
-    text = chain(error, new Set());
-  } catch {
-    // A getter of the program's own class must not end the process.
-  }
+  const text = safeText(() => chain(error, new Set()));
   const half = MAX_CHARACTERS / 2;
   const cut = text.length > 2 * half ? `${text.slice(0, half)}\n…\n${text.slice(-half)}` : text;
   return Buffer.from(cut).toString(); // The node takes only valid text.
@@ -91,7 +87,9 @@ class Tracebacks {
 
   /** @param {unknown} error @param {string} [note] */
   log(error, note) {
-    const place = error instanceof Error ? `${error.name}${split(error)[1]}` : typeof error;
+    const place = safeText(() =>
+      error instanceof Error ? `${error.name}${split(error)[1]}` : typeof error,
+    );
     const [now, last] = [this.clock(), this.#places.get(place)];
     if (last && now - last.loggedAt < QUIET_MS) {
       last.leftOut += 1;

@@ -1,7 +1,7 @@
 // The hook for validators: Standard Schema, or a function.
 
 const { isPromise } = require('./builtins.js').types;
-const { Refused } = require('./errors.js');
+const { Refused, messageOf, safeText } = require('./errors.js');
 const { logStray } = require('./tracebacks.js');
 const { mapLeaves } = require('./trees.js');
 
@@ -29,7 +29,7 @@ function validate(validator, value, toError, hasNewRules) {
       : { value: validator(value) };
   } catch (error) {
     throw toError(
-      error instanceof Error ? error.message : `${error}`,
+      error instanceof Error ? messageOf(error) : safeText(() => error),
       error instanceof Refused ? error : undefined,
     );
   }

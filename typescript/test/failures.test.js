@@ -144,6 +144,52 @@ test('odd exception has a traceback of limited size', () => {
   assert.match(tracebackOf(new AggregateError([new Error('a'), 'b'])), /by: Error: a.*by: 'b'/s);
 });
 
+for (const [name, thrown] of Object.entries({
+  'message that throws': "mute(new Error('a'), 'message')",
+  'name that throws': "mute(new Error('a'), 'name')",
+  'stack that throws': "mute(new Error('a'), 'stack')",
+  'code that throws': "mute(new Error('a'), 'code')",
+  'toString that throws': "Object.assign(new Error('a'), { toString: fail })",
+  'cause without a text': "new Error('a', { cause: mute(new Error('b'), 'message') })",
+  'inspect that throws': "{ [Symbol.for('nodejs.util.inspect.custom')]: fail, toString: fail }",
+  'refusal whose message throws': "mute(new Refused('a'), 'message')",
+  'refusal whose message is a number': 'Object.assign(new Refused(), { message: 7 })',
+})) {
+  test(`each request gets its answer after an odd exception: ${name}`, async (t) => {
+    const project = new Project(t);
+    project.install('.');
+    const effect = (name) => ({ id: '1-0', name, time_ms: 0, data: {} });
+    const requests = [
+      ...['command', 'query', 'workflow'].map((kind) => ({ op: 'run', kind, name: kind })),
+      ...['perform', 'begin'].flatMap((op) =>
+        ['effect', 'unfit'].map((name) => ({ op, effect: effect(name) })),
+      ),
+      { op: 'inspect', kind: 'effect', name: 'unfit' },
+    ].map((request, id) => ({ ...request, id, level: 13, args: {}, workflow: { waits: [] } }));
+    project.write({
+      requests: requests.map((request) => `${JSON.stringify(request)}\n`).join(''),
+      'main.js': `const { App, Refused } = require('outrigger');
+        const app = new App('test', { migrations: {} });
+        const fail = () => { throw new Error('in the getter'); };
+        const mute = (error, key) => Object.defineProperty(error, key, { get: fail });
+        const odd = () => { throw ${thrown}; };
+        app.command('command', odd);
+        app.query('query', odd);
+        app.workflow('workflow', function* () { odd(); });
+        app.effect('effect', async () => odd());
+        app.effect('unfit', { args: odd }, () => {});
+        app.run();`,
+    });
+
+    const lines = (await project.sh('cat requests | node main.js 2>log')).trim().split('\n');
+    assert.equal(new Set(lines.map((line) => JSON.parse(line).id)).size, requests.length);
+    for (const line of lines) {
+      assert.match(line, name.startsWith('refusal') ? /"refused"|"error"/ : /"error"/);
+      assert.doesNotMatch(line, /in the getter/);
+    }
+  });
+}
+
 test('only a query that has not read the time is timeless', () => {
   const app = new App('test', { migrations: {} });
   const refuse = (reason) => {

@@ -36,3 +36,11 @@ class Committed(Exception):
 
 class Unknown(Exception):
     """The command may have been applied, or may be applied later. Read the data to find out."""
+
+
+def _text_of(error: BaseException, show: typing.Callable[[object], str] = str) -> str:
+    """A request must get its answer, even if the class of the program's exception fails to make a text."""
+    try:
+        return show(error)
+    except BaseException:  # Even SystemExit must not cost the answer.
+        return "<exception str() failed>"

@@ -9,6 +9,8 @@ import traceback
 from collections.abc import Callable, Iterator
 from types import TracebackType
 
+from .errors import _text_of
+
 _QUIET_SECONDS = 60
 _MAX_PLACES = 1000
 _MAX_EXCEPTIONS = 20  # In one traceback: its causes, and the members of groups.
@@ -87,9 +89,9 @@ def _message(error: BaseException) -> str:
     kind = type(error)
     name = kind.__qualname__ if kind.__module__ in ("builtins", "__main__") else f"{kind.__module__}.{kind.__qualname__}"
     try:
-        text = "\n".join([str(error), *getattr(error, "__notes__", ())])[:_MAX_MESSAGE_CHARACTERS]
-    except Exception:  # noqa: BLE001 (The class of an exception can raise anything.)
-        text = "<exception str() failed>"
+        text = "\n".join([_text_of(error), *getattr(error, "__notes__", ())])[:_MAX_MESSAGE_CHARACTERS]
+    except Exception:  # noqa: BLE001 (Its notes can be anything.)
+        text = _text_of(error)[:_MAX_MESSAGE_CHARACTERS]
     return f"{name}: {text}\n" if text else f"{name}\n"
 
 

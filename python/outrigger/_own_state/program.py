@@ -17,7 +17,7 @@ from collections.abc import AsyncGenerator, Coroutine, Generator
 from typing import Any
 
 from .._base.effect import Effect
-from .._base.errors import Refused, Unavailable
+from .._base.errors import Refused, Unavailable, _text_of
 from .._base.files import _Files
 from .._base.process import _event_loop, _take_over_process
 from .agenda import (
@@ -285,7 +285,7 @@ class _Program:
                 raise TypeError("apply and performed must not be async, or use yield")
         except Refused as reason:
             is_refused = True
-            self.note("refusals", work, entry, str(reason))
+            self.note("refusals", work, entry, _text_of(reason))
         except Exception as error:
             is_fatal = self.is_test or _is_of_the_machine(error)
             if self.keeps and not before and not is_fatal:  # Outrigger rebuilds the state.
@@ -347,7 +347,7 @@ class _Program:
 def _report(error):
     """Logs an exception after which the program can continue. Returns its short text."""
     traceback.print_exc()
-    return f"{type(error).__name__}: {error}"
+    return f"{type(error).__name__}: {_text_of(error)}"
 
 
 # SQLite reports the mistakes of a statement in the same class as a full disk.
@@ -390,7 +390,7 @@ def _result(machine, function, argument, *entry):
     try:
         result = function(_argument(machine, argument), *entry)
     except Refused as reason:
-        return {"refused": str(reason)}
+        return {"refused": _text_of(reason)}
     return _encode(result)
 
 
@@ -402,7 +402,7 @@ def _encode(result: Any) -> Any:
     try:
         text = json.dumps(result)
     except (TypeError, ValueError) as error:
-        raise TypeError(f"the result is not JSON: {error}") from None
+        raise TypeError(f"the result is not JSON: {_text_of(error)}") from None
     if "NaN" in text or "Infinity" in text:  # JSON has neither. JavaScript writes null, too.
         text = json.dumps(json.loads(text, parse_constant=lambda _: None))
     return text
@@ -427,7 +427,7 @@ def _perform(machine: Any, effect: Effect) -> Any:
     except Unavailable:
         raise  # It is tried again.
     except Refused as reason:
-        return {"refused": str(reason)[:_MAX_ITEM_BYTES]}
+        return {"refused": _text_of(reason)[:_MAX_ITEM_BYTES]}
     finally:
         del kind.state
         if own:
@@ -439,4 +439,4 @@ def _perform(machine: Any, effect: Effect) -> Any:
     try:
         return "" if result is None else _encode(result)[:_MAX_ITEM_BYTES]
     except (TypeError, RecursionError) as error:  # An exception would repeat the effect for ever.
-        return {"refused": f"done, but {error}"}
+        return {"refused": f"done, but {_text_of(error)}"}

@@ -12,6 +12,7 @@ import sys
 import traceback
 from typing import Any
 
+from .._base.errors import _text_of
 from .machine import DurableMachine, Entry, _overrides
 from .values import _JSON_SCALARS, _MAX_DEPTH, _SCALARS, _from_table, _to_table
 
@@ -212,7 +213,7 @@ def _save_in_child(program, file, pipe):
         program.save(file)
         report = {"file": True}, ""
     except Exception as error:
-        report = {"error": f"{type(error).__name__}: {error}"}, traceback.format_exc()
+        report = {"error": f"{type(error).__name__}: {_text_of(error)}"}, traceback.format_exc()
     fcntl.fcntl(pipe, fcntl.F_SETFL, 0)  # A read from the pipe would send SIGIO, too.
     with open(pipe, "w", closefd=False) as output:  # Stays open until the memory is free.
         json.dump(report, output)

@@ -15,7 +15,7 @@ from typing import IO, Any, Literal, TypeVar, get_args, overload
 
 import msgspec
 
-from .._base.errors import Refused
+from .._base.errors import Refused, _text_of
 from .._base.files import _Files
 from .._base.process import _event_loop, _take_over_process
 from .._base.tracebacks import traceback_of
@@ -392,7 +392,7 @@ class App:
             if isinstance(error, Refused) and kind != "step":
                 raise
             # Work that an earlier version has left must be kept, and not refused.
-            raise (TypeError if request.work or kind == "step" else InvalidArguments)(f"{name}: {error}") from None
+            raise (TypeError if request.work or kind == "step" else InvalidArguments)(f"{name}: {_text_of(error)}") from None
         if kind == "query":
             db = Reader(ask, request.time_ms, values, note_time)
             return db._run(lambda: function(db, **args), it.write_result)
@@ -429,7 +429,7 @@ class App:
             # The node also asks before each effect, and without the edition such an effect has always run.
             carrier.read_keywords(it, request.args, bool(self._edition or request.proof), request.kind != "outcome")
         except Exception as error:  # noqa: BLE001 (The class of an argument can raise anything.)
-            return {"error": short_text(f"{it.name}: {error}" if it else str(error))}
+            return {"error": short_text(f"{it.name}: {_text_of(error)}" if it else _text_of(error))}
         return {}
 
     def _perform(self, request: Request) -> dict[str, Any]:
@@ -452,7 +452,7 @@ class App:
             it = self._describe("effect", effect.name)
             args = carrier.read_keywords(it, effect.stored_args, effect.rules.is_strict)
         except Exception as error:  # noqa: BLE001 (The class of an argument can raise anything.)
-            answer({"error": short_text(f"{it.name}: {error}" if it else str(error)), "kind": "unfit",
+            answer({"error": short_text(f"{it.name}: {_text_of(error)}" if it else _text_of(error)), "kind": "unfit",
                     "traceback": traceback_of(error)})
         else:
             effects.begin(Attempt(it, effect, args, request.timeout_ms, answer))

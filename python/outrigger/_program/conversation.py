@@ -9,7 +9,7 @@ from typing import IO, Any
 
 import msgspec
 
-from .._base.errors import Refused
+from .._base.errors import Refused, _text_of
 from .._base.tracebacks import Tracebacks, traceback_of
 from .._functions.asks import Asks
 from .._functions.flow import Journal, Proof
@@ -94,7 +94,7 @@ class Conversation:
                     data = write_for_client(error)
                 except TypeError as problem:
                     return self._failed(problem)
-            return {"refused": short_text(str(error)), "kind": kind_of(error), **data}
+            return {"refused": short_text(_text_of(error)), "kind": kind_of(error), **data}
         end = {"error": short_text(self._report(error, request)), "traceback": traceback_of(error)}
         if request.level >= LEVEL_OF_RESULTS and _is_trouble(error):
             end["kind"] = "machine"  # Another node may run it.
@@ -128,7 +128,7 @@ def report_error(error: Exception, request: Request) -> str:
     if request.work and is_shortage and request.level < LEVEL_OF_RESULTS:
         raise error  # The program restarts, and runs it again. About a command, a majority decides.
     tracebacks.log(error)
-    return f"{type(error).__name__}: {error}"
+    return f"{type(error).__name__}: {_text_of(error)}"
 
 
 def send(pipe: IO[bytes], message: dict[str, Any]) -> None:

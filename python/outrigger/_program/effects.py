@@ -16,7 +16,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from .._base.effect import Effect
-from .._base.errors import Refused, Unavailable
+from .._base.errors import Refused, Unavailable, _text_of
 from .._base.tracebacks import Tracebacks, members, traceback_of
 from .._functions.transaction import MILLISECOND, QueryFailed
 from .._values import carrier
@@ -72,18 +72,18 @@ def success(function: Function, effect: RunningEffect, result: object) -> dict[s
         return {"result": json.decode()}
     except Exception as error:  # noqa: BLE001 (Another try would repeat the effect.)
         if effect.rules.is_whole:
-            return {"error": short_text(str(error)), "kind": "result"}
-        return {"result": {"refused": short_text(f"done, but {error}")}}
+            return {"error": short_text(_text_of(error)), "kind": "result"}
+        return {"result": {"refused": short_text(f"done, but {_text_of(error)}")}}
 
 
 def failure(effect: Effect, error: BaseException, log: Callable[[BaseException], object]) -> dict[str, Any]:
     """Returns the answer for an effect that has raised an exception."""
     for it in members(error):
         if isinstance(it, Refused) and not isinstance(it, (Unavailable, QueryFailed)):
-            return {"result": {"refused": short_text(str(it))}}
+            return {"result": {"refused": short_text(_text_of(it))}}
     if effect.attempt <= 1:  # One stack is enough.
         log(error)
-    return {"error": short_text(f"{type(error).__name__}: {error}"), "traceback": traceback_of(error)}
+    return {"error": short_text(f"{type(error).__name__}: {_text_of(error)}"), "traceback": traceback_of(error)}
 
 
 class Attempt:

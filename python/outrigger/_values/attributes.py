@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 
 import msgspec
 
-from .._base.errors import Refused
+from .._base.errors import Refused, _text_of
 from .arguments import Function, encode
 from .carrier import MAX_BYTES, carrier_of, read_value, write_value
 from .names import dropped_names, lost_member, stable_names
@@ -55,7 +55,7 @@ def write_attributes(error: Refused) -> dict[str, Any]:
             place[name], room = msgspec.Raw(json), room - len(json)
             found.foreign += [name] * (own != "args" and own not in declared)
         except Exception as problem:  # noqa: BLE001 (The class of an attribute can raise anything.)
-            found.lost[name] = str(problem).encode("ascii", "replace")[:_MAX_TEXT].decode()
+            found.lost[name] = _text_of(problem).encode("ascii", "replace")[:_MAX_TEXT].decode()
     return {"data": found} if found != _Attributes() and len(encode(found)) <= MAX_BYTES else {}
 
 
@@ -74,8 +74,8 @@ def read_refusal(kind: Any, detail: str, data: msgspec.Raw, is_strict: bool, dro
                           else read_value(_carrier(kind, at), bytes(json), drops_nothing))
         except Exception as problem:  # noqa: BLE001 (The class of an attribute can raise anything.)
             if drops_nothing:
-                raise TypeError(f"the attribute {at} of {name} does not fit the present type: {problem}") from None
-            found.lost[at] = f"it does not fit the present type: {problem}"[:_MAX_TEXT]
+                raise TypeError(f"the attribute {at} of {name} does not fit the present type: {_text_of(problem)}") from None
+            found.lost[at] = f"it does not fit the present type: {_text_of(problem)}"[:_MAX_TEXT]
     if not is_strict:  # As in earlier releases, the attribute is missing, or is that of the class.
         found.lost.clear()
     with contextlib.suppress(Exception):  # Its `__str__` may read what has not come.
@@ -91,7 +91,7 @@ def _attributes(error: Refused, lost: dict[str, str]) -> dict[str, Any]:
     slots = [name for kind in type(error).__mro__ if "__slots__" in vars(kind)
              for name, it in vars(kind).items() if inspect.ismemberdescriptor(it) and name not in lost]
     found = {**{it: getattr(error, it) for it in slots if hasattr(error, it)}, **vars(error)}
-    if not (len(error.args) == 1 and type(error.args[0]) is str and error.args[0] == str(error)):
+    if not (len(error.args) == 1 and type(error.args[0]) is str and error.args[0] == _text_of(error)):
         found["args"] = error.args
     return {name: it for name, it in found.items() if not name.startswith("__")}
 

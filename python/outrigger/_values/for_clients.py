@@ -15,7 +15,7 @@ from typing import Any
 
 import msgspec
 
-from .._base.errors import Refused
+from .._base.errors import Refused, _text_of
 from .arguments import check_finite, encode
 
 _COLLECTIONS = (tuple, list, set, frozenset)
@@ -34,7 +34,7 @@ def write_for_client(error: Refused) -> dict[str, Any]:
             values[name] = msgspec.Raw(encode(msgspec.to_builtins(value, enc_hook=_of_model)))
         except Exception as problem:  # noqa: BLE001 (The class of an attribute can raise anything.)
             raise TypeError(
-                f"{kind.__name__}.{name} is in for_clients, but cannot be sent: {problem}"
+                f"{kind.__name__}.{name} is in for_clients, but cannot be sent: {_text_of(problem)}"
             ) from error
     return {"attributes": values} if names else {}
 

@@ -13,6 +13,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from .._base.errors import _text_of
 from .constraints import as_msgspec
 from .names import code_name, stable_names
 from .survey import Survey, fields_of, is_model
@@ -103,7 +104,7 @@ class Modelled:
         try:
             text = self.write_input(value, None if has_unset else _untouched(value))
         except ValueError as error:
-            if "utf-8" not in str(error):
+            if "utf-8" not in _text_of(error):
                 raise
             raise TypeError(f"{self._place or self._kind.__name__} has no valid UTF-8. For any bytes, give the model "
                             'ser_json_bytes="base64" and val_json_bytes="base64"') from None

@@ -20,6 +20,7 @@ from typing import Any, Literal
 import msgspec
 from msgspec import inspect as info
 
+from .._base.errors import _text_of
 from .arguments import InvalidValue, check_finite, encode
 from .differences import Differences, place_of
 from .models import Modelled, as_stored, as_stored_whole
@@ -95,7 +96,7 @@ class Values:
         try:
             [([read],)] = self.from_rows(GenericAlias(tuple, GenericAlias(list, kind)), ["value"], [(text,)])
         except (ValueError, msgspec.ValidationError) as error:
-            raise TypeError(f"a {kind.__name__} could not be read from its JSON column: {error}") from None
+            raise TypeError(f"a {kind.__name__} could not be read from its JSON column: {_text_of(error)}") from None
         found.add(kind.__name__, value, read)
         if found.losses:
             raise TypeError(f"in a JSON column, {found.losses[0]}")

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from .._base.errors import Refused
+from .._base.errors import Refused, _text_of
 from .._base.tracebacks import members
 from .._functions.flow import Flow, Journal, KeptMessage, Step, Wait
 from .._functions.refusals import kind_of
@@ -42,7 +42,7 @@ def wake(function: Function, args: msgspec.Raw, journal: Journal, plans: _steps.
         try:
             check_kept(it.name, bytes(it.value), (function.function, *plans))
         except Exception as error:  # noqa: BLE001 (The class of a message can raise anything.)
-            raise TypeError(f"workflow {function.name} has not yet received its message {it.name}: {error}") from None
+            raise TypeError(f"workflow {function.name} has not yet received its message {it.name}: {_text_of(error)}") from None
     return answer
 
 
@@ -58,7 +58,7 @@ class _Replay:
         try:
             args = carrier.read_keywords(self._function, json, self._rules.drops_nothing)
         except (msgspec.ValidationError, Refused, Dropped) as error:
-            raise self._mistake(f"its stored arguments do not fit its parameters: {error}") from None
+            raise self._mistake(f"its stored arguments do not fit its parameters: {_text_of(error)}") from None
         with Traps(self._flow, self._mistakes):
             self._body = self._function.function(self._flow, **args)
             try:
@@ -177,7 +177,7 @@ class _Replay:
         has_reader = self._flow._journal.is_child  # The end of another workflow is only for clients.
         if isinstance(end, Refused):
             data = write_attributes(end) if has_reader and self._rules.is_whole else {}
-            return {"refused": {"kind": kind_of(end), "detail": short_text(str(end)), **data}}
+            return {"refused": {"kind": kind_of(end), "detail": short_text(_text_of(end)), **data}}
         if isinstance(end, StopIteration) and has_reader:
             json = self._checked("return", carrier.write_result, self._function, end.value, self._rules, True)
             return {"result": msgspec.Raw(json)}
@@ -185,7 +185,7 @@ class _Replay:
             return {"result": msgspec.Raw(self._checked("return", self._function.write_result, end.value))}
         if isinstance(end, Exception):
             raise end
-        raise self._mistake(f"it has raised {end!r}. To end a workflow, return, or raise Refused") from end
+        raise self._mistake(f"it has raised {_text_of(end, repr)}. To end a workflow, return, or raise Refused") from end
 
     def _close(self) -> None:
         """Python runs `finally` and `except:` when it closes a coroutine. Nobody answers the steps in there.
@@ -207,7 +207,7 @@ class _Replay:
         try:
             return function(*args)
         except Exception as error:  # noqa: BLE001 (The class of an argument can raise anything.)
-            raise self._mistake(f"{subject}: {error}") from None
+            raise self._mistake(f"{subject}: {_text_of(error)}") from None
 
     def _raise_mistakes(self, cause: BaseException | None = None) -> None:
         if self._mistakes:

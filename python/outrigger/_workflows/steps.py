@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from .._base.errors import Refused
+from .._base.errors import Refused, _text_of
 from .._functions.flow import Refusal, Step, StoredStep, Wait
 from .._functions.refusals import refusal_class
 from .._functions.transaction import MILLISECOND, Cancelled, GivenUp, TimedOut, outcome_of
@@ -112,9 +112,9 @@ def read_value(step: Step[Any], stored: StoredStep, rules: Values) -> Any:
         raise
     except Exception as error:  # noqa: BLE001 (The class of a result can raise anything.)
         if step._kind == "receive":
-            raise TypeError(f"the message does not fit its type: {error}. Correct the message, or if the workflow "
+            raise TypeError(f"the message does not fit its type: {_text_of(error)}. Correct the message, or if the workflow "
                             "has it already, choose a type that can also read it") from None
-        raise TypeError(f"its result in the journal does not fit the present type: {error}. "
+        raise TypeError(f"its result in the journal does not fit the present type: {_text_of(error)}. "
                         "Choose a type that can also read the old results") from None
 
 
