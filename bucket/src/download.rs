@@ -12,8 +12,8 @@ use tokio::task::JoinHandle;
 
 use crate::clients::{Clients, PATIENCE, runtime};
 use crate::error::Error;
+use crate::keys::Secrets;
 use crate::sealing::unseal;
-use crate::store::Secrets;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);

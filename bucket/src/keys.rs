@@ -5,7 +5,7 @@
 
 use std::fmt::Write;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use ring::digest::{SHA256, digest};
 use ring::rand::{SystemRandom, generate};
@@ -21,6 +21,23 @@ pub(crate) struct Key(pub(crate) [u8; 32]);
 /// The keys of a file. `None` among them stands for plain files.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Keys(pub(crate) Vec<Option<Key>>);
+
+/// The files with the secrets. They are read at each use, so they can change while an archive is written.
+#[derive(Clone, Debug, Default)]
+pub struct Secrets {
+    /// The keys, or `none`.
+    pub key_file: Option<PathBuf>,
+    /// In the format of AWS. Without it, the usual variables and files count.
+    pub credentials: Option<PathBuf>,
+}
+
+impl Secrets {
+    /// # Errors
+    /// The file is unusable.
+    pub fn keys(&self) -> Result<Keys, Error> {
+        Keys::read(self.key_file.as_deref())
+    }
+}
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, it| {

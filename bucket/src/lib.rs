@@ -7,10 +7,11 @@
 //! | `keys`, `sealing` | the file with the keys; the format of an encrypted file |
 //! | `clients`, `resolver`, `trust` | the connections: their limits, the addresses of a host, its certificate |
 //! | `store`, `download` | lists, writes and deletes; reads |
-//! | `error` | what has failed, without any secret |
+//! | `error`, `answers` | what has failed, without any secret |
 
 mod access;
 mod address;
+mod answers;
 mod clients;
 mod download;
 mod error;
@@ -23,6 +24,6 @@ mod trust;
 pub use self::address::Address;
 pub use self::download::Download;
 pub use self::error::{Error, KEY_VARIABLE};
-pub use self::keys::Keys;
+pub use self::keys::{Keys, Secrets};
 pub use self::sealing::{is_sealed, unseal};
-pub use self::store::{Bucket, Secrets};
+pub use self::store::Bucket;

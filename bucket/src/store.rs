@@ -1,7 +1,6 @@
 //! Lists, writes and deletes the files in a folder of a bucket.
 
 use std::io::{self, Read};
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
@@ -14,29 +13,16 @@ use crate::access::Access;
 use crate::clients::{Clients, PART_BYTES, PATIENCE, SILENCE, SLOWEST_BYTES_PER_S, runtime};
 use crate::download::Download;
 use crate::sealing::{FIXED_BYTES, prefer_key_of, seal, unseal};
-use crate::{address::Address, error::Error, keys::Keys};
+use crate::{
+    address::Address,
+    error::Error,
+    keys::{Keys, Secrets},
+};
 
 const MAX_PARTS: u64 = 9000;
 /// The library does not repeat a page of a list that breaks off.
 const PAGE_TRIES: u32 = 3;
 const MAX_NOTE_BYTES: u64 = 64 << 10;
-
-/// The files with the secrets. They are read at each use, so they can change while an archive is written.
-#[derive(Clone, Debug, Default)]
-pub struct Secrets {
-    /// The keys, or `none`.
-    pub key_file: Option<PathBuf>,
-    /// In the format of AWS. Without it, the usual variables and files count.
-    pub credentials: Option<PathBuf>,
-}
-
-impl Secrets {
-    /// # Errors
-    /// The file is unusable.
-    pub fn keys(&self) -> Result<Keys, Error> {
-        Keys::read(self.key_file.as_deref())
-    }
-}
 
 /// The failed tries for one page of a list.
 struct PageTries {

@@ -31,7 +31,7 @@ pub enum Error {
     /// same command id.
     #[error(
         "unknown whether the command was applied: no conclusive answer within {} ms ({tried}). {}",
-        waited.as_millis(), how_to_retry(*command_id)
+        waited.as_millis(), how_to_find_out(tried, *command_id)
     )]
     Unknown {
         /// How long the client tried.
@@ -212,6 +212,15 @@ fn next_port(http: &Endpoint) -> String {
         Some(format!(", by default {host}:{port}"))
     });
     next.unwrap_or_default()
+}
+
+fn how_to_find_out(tried: &Tried, command_id: CommandId) -> String {
+    let expired = protocol::client::SubmitError::SessionExpired { session: command_id.session };
+    if tried.to_string().contains(&expired.to_string()) {
+        "Its session has expired, so no repetition can tell. Read the data to see whether it was applied".to_owned()
+    } else {
+        how_to_retry(command_id)
+    }
 }
 
 fn how_to_retry(command_id: CommandId) -> String {

@@ -467,6 +467,11 @@ mod tests {
         };
         assert_eq!(end(&[&refused], Some(&expired)), Error::Refused(expired.clone()));
         assert!(matches!(end(&[&unknown, &refused], Some(&expired)), Error::Unknown { .. }));
+        assert!(
+            end(&[&unknown, &refused], Some(&expired))
+                .to_string()
+                .contains("no repetition can tell")
+        );
         assert!(matches!(end(&[&unknown, &no_leader], None), Error::Unknown { .. }));
         let error = end(&[&unknown, &later, &committed, &unknown, &no_leader], None);
         assert!(matches!(error, Error::CommittedNotApplied { index: 8, .. }), "{error}");

@@ -34,7 +34,10 @@ const LAYERS: [(&str, &str); 9] = [
          test_support internal lib main",
     ),
     ("checked-pages", "page wal pages savepoints vfs lib"),
-    ("bucket", "error address access keys resolver sealing store lib"),
+    (
+        "bucket",
+        "error address access keys resolver trust sealing answers clients download store lib",
+    ),
     ("replica", "notice machine replica=thread lib"),
     ("outrigger", "base supervisor upgrade backups data nodes deploy cli lib main"),
 ];

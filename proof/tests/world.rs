@@ -119,10 +119,11 @@ fn slow_simulated_cluster_obeys_pauses_and_rollbacks() {
 
 #[test]
 fn slow_simulated_cluster_stops_behind_its_fence() {
-    let report = run(2, &Plan::of(2, 20).with(Feature::Fence), false).unwrap();
-    for what in Feature::Fence.counters() {
-        assert!(report.coverage.seen.contains_key(what), "{}", report.coverage);
+    let mut coverage = Coverage::default();
+    for seed in [1, 2] {
+        coverage.add(&run(seed, &Plan::of(seed, 20).with(Feature::Fence), false).unwrap().coverage);
     }
+    assert_eq!(coverage.missing_of(Feature::Fence).next(), None, "{coverage}");
 }
 
 /// The simulator has found this: a version kept killing its program, and each death moved the leadership.

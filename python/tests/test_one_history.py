@@ -204,6 +204,7 @@ def test_archive_outlasts_a_second_writer_and_an_emptied_bucket(site: Site, s3: 
         s3.delete(file)
     site.shows(lambda: files_of(site, s3, ".backup"))
     assert "somebody has deleted the newest backup" in site.log()
+    site.shows(lambda: files_of(site, s3, "keep-for"))
     assert site.rows("as-of", site.url, "0s", select="SELECT count(*) FROM accounts") == [[0]]
 
 

@@ -125,7 +125,7 @@ pub(crate) fn words(entry: &Entry) -> Option<String> {
             Event { first_history_bytes: Some(bytes), .. } => {
                 format!("the history gets a limit of {}, unless it has one", size_text(bytes))
             }
-            Event { .. } => "time passes: timers, leases and sessions that are due end".to_owned(),
+            Event { .. } => "time passes: timers and steps of workflows that are due run, and leases and sessions end".to_owned(),
         },
         Kind::Resume => "effects are resumed".to_owned(),
     })

@@ -49,6 +49,9 @@ def first_answer(project: Project, hosts: list[Host], file: str, query: str, bro
     project.deploy("a changed line", says="Nobody has called: add, notes")
     if "write something" not in project.curl(hosts[0], token, "call/add", '{"text": ""}'):
         fail("the changed line does not run")
+    project.replace(file, "write something", "write more")
+    project.deploy("another answer", code=1, says="--accept-differences")
+    project.deploy("the same, accepted", "--accept-differences")
     project.curl(hosts[0], token, "query/notes")
     project.replace(file, query, broken)
     project.append("outrigger.toml", 'watch = "1m"\n')

@@ -47,6 +47,11 @@ pub trait RunsOnce {
     /// Returns the oldest effects that their workflow no longer wants, and tells their running attempts.
     fn withdrawn(&self) -> Vec<Position>;
 
+    /// Returns how often an operator has dropped, held or released effects in the tables.
+    fn effect_edits(&self) -> u64 {
+        0
+    }
+
     /// Ends the running attempts at effects that have limits, and waits for their end.
     fn interrupt_effects(&self) {}
 

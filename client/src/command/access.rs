@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::error::CliError;
 use super::output::{Report, row, table};
-use super::timers::leader;
+use super::own_tables::leader;
 use crate::{Client, Options};
 
 /// Time between two questions for the members of a new cluster.

@@ -14,8 +14,9 @@ use tokio::time::sleep;
 
 use super::error::CliError;
 use super::output::Report;
-use super::timers::leader;
-use super::{effects, nodes};
+use super::own_tables::leader;
+use super::selection::{self, Meant, Selection};
+use super::{effects, nodes, own_tables};
 use crate::{Client, Endpoint, NodeStatus};
 
 /// Longest wait for the attempts that have begun before a pause, and for the followers after a rollback.
@@ -33,6 +34,9 @@ pub(crate) struct Target {
     /// All effects
     #[arg(long)]
     effects: bool,
+    /// The workflows, effects and timers that this version has begun or continued
+    #[arg(long, value_name = "VERSION")]
+    version: Option<Meant>,
 }
 
 /// What `resume` ends.
@@ -44,6 +48,9 @@ pub(crate) struct Stop {
     /// All effects
     #[arg(long)]
     effects: bool,
+    /// The work of this version
+    #[arg(long, value_name = "VERSION")]
+    version: Option<Meant>,
     /// Take writes again, although a restore has replaced this cluster. `status` shows the note of that restore
     #[arg(long, value_name = "NOTE")]
     overrule: Option<String>,
@@ -66,6 +73,9 @@ pub(super) async fn state(client: &Client) -> Result<Brakes, CliError> {
 
 impl Target {
     pub(super) async fn pause(self, client: &Client) -> Result<Report, CliError> {
+        if let Some(version) = self.version {
+            return selection::set_pause(client, version, true).await;
+        }
         let request = Request::Pause { function: self.function.clone(), user: this_user() };
         let is_new: bool = leader(client).await?.call(&request, client.options().timeout).await?;
         let (what, since) = (subject(self.function.as_deref()), Instant::now());
@@ -99,12 +109,17 @@ impl Target {
     }
 
     async fn resume(self, client: &Client) -> Result<Report, CliError> {
+        if let Some(version) = self.version {
+            return selection::set_pause(client, version, false).await;
+        }
         let request = Request::Resume { function: self.function.clone(), user: this_user() };
         let was_paused: bool =
             leader(client).await?.call(&request, client.options().timeout).await?;
         let (what, brakes) =
             (subject(self.function.as_deref()), state(client).await.unwrap_or_default());
-        let left: Vec<_> = brakes.pauses().map(|(function, _)| subject(function)).collect();
+        let mut left: Vec<_> = brakes.pauses().map(|(function, _)| subject(function)).collect();
+        let versions = own_tables::functions(client).await.unwrap_or_default().paused_versions;
+        left.extend(versions.iter().map(|version| format!("the work of version {version}")));
         let mut text = if was_paused {
             format!("Success! Resumed {what}")
         } else {
@@ -127,14 +142,20 @@ impl Target {
 impl Stop {
     pub(super) async fn end(self, client: &Client) -> Result<Report, CliError> {
         let Some(note) = self.overrule else {
-            return Target { function: self.function, effects: self.effects }.resume(client).await;
+            return Target {
+                function: self.function,
+                effects: self.effects,
+                version: self.version,
+            }
+            .resume(client)
+            .await;
         };
 
         let request = Request::Overrule { note: note.trim().to_owned(), user: this_user() };
         let was_fenced: bool =
             leader(client).await?.call(&request, client.options().timeout).await?;
         let text = if was_fenced {
-            "Success! This cluster takes writes and performs effects again. It lacks all that its successor has done"
+            "Success! This cluster takes writes and performs effects again. It lacks all that its successor has done. If that still runs, stop it now"
         } else {
             "Nothing was changed: no note of a restore stops this cluster"
         };
@@ -163,9 +184,24 @@ impl Back {
             (!staying.is_empty()).then(|| format!("The tables keep {}", staying.join(", "))),
         );
         lines.extend(laggards(client, version).await);
+        if let Some(bad) = barred {
+            lines.extend(work_left_by(client, bad).await);
+        }
         let json = json!({ "version": version.to_string(), "rolled_back": barred.map(|it| it.to_string()), "staying": staying });
         Ok(Report::new(lines.join("\n"), json))
     }
+}
+
+/// The rollback has happened, whether or not the tables can tell.
+async fn work_left_by(client: &Client, bad: Version) -> Option<String> {
+    let selection = Selection::of(client, Meant::Named(bad)).await.ok()?;
+    let doubts = selection.doubts().await.ok()?;
+    Some(match selection.counts().await.ok()? {
+        Some(counts) => format!(
+            "The work that it has begun goes on with its arguments ({counts}). To see it: outrigger drop --version {bad}{doubts}"
+        ),
+        None => format!("No work that it has begun waits{doubts}"),
+    })
 }
 
 /// Returns a line for each node that does not run this version soon.

@@ -193,8 +193,16 @@ pub(crate) enum Verb {
     /// It needs no files and no dry run. The tables stay as they are. The version that is taken back comes
     /// again only with `upgrade`. A repetition changes nothing. Needs the role admin.
     Rollback(super::brakes::Back),
+    /// Drop the workflows, effects and timers that a bad version has begun
+    ///
+    /// Without --yes, it only shows them. Neither an outcome function nor a compensation runs for them.
+    /// Needs the role admin.
+    Drop(super::selection::Drop),
     /// List, retry, drop or resume effects, such as mails
     Effects {
+        /// List only those that this version has begun
+        #[arg(long, value_name = "VERSION")]
+        version: Option<super::selection::Meant>,
         #[command(subcommand)]
         action: Option<super::effects::Action>,
     },
@@ -202,6 +210,9 @@ pub(crate) enum Verb {
     ///
     /// The list also has the timers and outcomes that have failed.
     Timers {
+        /// List only those that this version has begun
+        #[arg(long, value_name = "VERSION")]
+        version: Option<super::selection::Meant>,
         #[command(subcommand)]
         action: Option<super::timers::Action>,
     },
@@ -328,6 +339,7 @@ impl Verb {
                 | Self::Pause(_)
                 | Self::Resume(_)
                 | Self::Rollback(_)
+                | Self::Drop(_)
                 | Self::RotateKey { .. }
                 | Self::Revoke { .. }
                 | Self::Access { .. }

@@ -7,15 +7,24 @@ use protocol::client::backups::age_text;
 use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus, WaitingEffect};
 use protocol::client::operator::Request;
 use protocol::internal::brakes::Brakes;
+use protocol::internal::edits::{Bulk, MAX_SELECTED};
+use protocol::internal::functions::Functions;
 use protocol::internal::later_effects::LaterEffect;
+use protocol::internal::shortened;
 use protocol::machine::failure::one_line;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::error::CliError;
-use super::output::{Format, Report, row, table};
+use super::output::{Format, Report, row, table, utc};
+use super::own_tables::{self, cell};
 use super::rows::RowFormat;
+use super::selection::{self, List, Meant};
 use super::{later_effects, nodes};
 use crate::Client;
+
+const SHOWN_CHARS: usize = 100;
+const SHOWN_GIVEN_UP: usize = 10;
 
 /// What to do with the effects.
 #[derive(Clone, Debug, Subcommand)]
@@ -31,6 +40,14 @@ pub(crate) enum Action {
     Drop {
         /// As in the list
         id: String,
+    },
+    /// Let the keys of dropped effects have other arguments
+    ///
+    /// A receiver drops a request whose id it knows. So first make sure that it has not got these.
+    FreeKey {
+        /// As the error or `outrigger drop` names them
+        #[arg(required = true, value_name = "ID")]
+        ids: Vec<String>,
     },
     /// Let a cluster that began with --load perform effects
     ///
@@ -63,18 +80,29 @@ pub(super) async fn ask(
 
 pub(super) async fn run(
     client: &Client,
+    version: Option<Meant>,
     action: Option<Action>,
     output: Format,
 ) -> Result<Report, CliError> {
+    if let Some(version) = version {
+        return selection::list(
+            client,
+            version,
+            List::Effects,
+            matches!(action, None | Some(Action::List)),
+        )
+        .await;
+    }
     let request = match action.unwrap_or(Action::List) {
         Action::List => EffectsRequest::List,
         Action::Retry { id } => EffectsRequest::Retry(id),
         Action::Drop { id } => EffectsRequest::Drop(id),
         Action::Resume => EffectsRequest::Resume,
+        Action::FreeKey { ids } => return free_keys(client, &ids).await,
         Action::AfterRestore { format } => return later_effects::run(client, format, output).await,
         Action::Release { id } => {
             let (leader, request) =
-                (super::timers::leader(client).await?, Request::ReleaseEffect { id: id.clone() });
+                (own_tables::leader(client).await?, Request::ReleaseEffect { id: id.clone() });
             leader.call::<EffectsAnswer>(&request, client.options().timeout).await?;
             return Ok(Report::new(
                 format!("Success! {id} is tried now"),
@@ -84,14 +112,31 @@ pub(super) async fn run(
     };
     let answer = ask(client, &request).await?;
     let mut json = json!(answer.status);
-    json["effects"] = answer.effects.iter().map(to_json).collect();
+    let functions = own_tables::functions(client).await.filter(|_| request == EffectsRequest::List);
+    let ids = answer.effects.iter().map(|effect| &effect.summary.id);
+    let whole = if functions.is_some() {
+        own_tables::arguments_of(client, "outrigger_effects", ids).await
+    } else {
+        BTreeMap::new()
+    };
+    json["effects"] = answer.effects.iter().map(|effect| to_json(effect, &whole)).collect();
+
     // An older node knows neither, and only an admin may read the second.
     let brakes = super::brakes::state(client).await.unwrap_or_default();
     let is_after_restore = answer.status.is_held && request == EffectsRequest::List;
     let later =
         if is_after_restore { later_effects::fetch(client).await.ok().flatten() } else { None };
     let states = later.iter().flatten().map(|it| (&*it.id, it)).collect();
-    let mut lines = vec![text(&request, &answer, &Holds { brakes: &brakes, states })];
+    let mut lines = vec![text(&request, &answer, &Holds { brakes: &brakes, states, whole })];
+    if let Some(Functions { given_up, paused_versions, .. }) = &functions {
+        lines.extend(paused_versions.iter().map(|version| {
+            format!("Those of the paused version {version} are in `outrigger effects --version {version}`")
+        }));
+        let given_up =
+            if given_up.is_empty() { Vec::new() } else { given_up_lately(client).await? };
+        lines.extend(table_of_given_up(&given_up));
+        json["given_up"] = json!(given_up);
+    }
     lines.extend(later.as_deref().map(|all| {
         let more =
             if all.is_empty() { "" } else { ". `outrigger effects after-restore` lists them" };
@@ -101,11 +146,82 @@ pub(super) async fn run(
     Ok(Report::new(lines.join("\n"), json))
 }
 
+async fn free_keys(client: &Client, ids: &[String]) -> Result<Report, CliError> {
+    // The id in the list ends with the one for the receiver.
+    let ids: Vec<_> =
+        ids.iter().filter_map(|id| id.trim().rsplit('-').next()).map(str::to_owned).collect();
+    let mut freed = Vec::new();
+    for part in ids.chunks(MAX_SELECTED) {
+        freed.extend(selection::many(client, Bulk::FreeKeys, part.to_vec()).await?.done);
+    }
+
+    let text = if freed.is_empty() {
+        "Nothing was changed: no key has such an id".to_owned()
+    } else {
+        format!(
+            "Success! Freed keys: {} of {}. A receiver that knows their ids still drops the next effect",
+            freed.len(),
+            ids.len()
+        )
+    };
+    Ok(Report::new(text, json!({ "freed": freed })))
+}
+
+/// A row of `outrigger_given_up`.
+#[derive(Deserialize, Serialize)]
+struct GivenUp {
+    number: u64,
+    id: Option<String>,
+    name: String,
+    time_ms: u64,
+    error: String,
+    args: String,
+}
+
+/// The oldest comes first.
+async fn given_up_lately(client: &Client) -> Result<Vec<GivenUp>, CliError> {
+    let rows = "SELECT * FROM outrigger_given_up WHERE number > ?";
+    let sql = own_tables::page(
+        rows,
+        "number, id, name, time_ms, error, args",
+        "number",
+        "octet_length(args) + 500",
+    );
+    let mut all = Vec::<GivenUp>::new();
+    loop {
+        let page =
+            own_tables::select(client, &sql, json!([all.last().map_or(0, |it| it.number)])).await?;
+        if page.is_empty() {
+            return Ok(all);
+        }
+        all.extend(page);
+    }
+}
+
+fn table_of_given_up(all: &[GivenUp]) -> Option<String> {
+    let newest = all.iter().rev().take(SHOWN_GIVEN_UP);
+    let cells = newest.map(|it| {
+        row([
+            &utc(it.time_ms),
+            &it.name,
+            &cell(&it.args, SHOWN_CHARS),
+            &cell(&it.error, usize::MAX),
+        ])
+    });
+    let rows: Vec<_> =
+        [row(["GIVEN UP", "NAME", "DATA", "LAST ERROR"])].into_iter().chain(cells).collect();
+    (!all.is_empty()).then(|| {
+        format!("\n{}\n\nGiven up: {}. --output json has all of them", table(&rows), all.len())
+    })
+}
+
 /// Why effects do not start.
 struct Holds<'a> {
     brakes: &'a Brakes,
     /// What has become of them in the old cluster, by the id for their receiver.
     states: BTreeMap<&'a str, &'a LaterEffect>,
+    /// Their arguments, by their ids. The leader's list has only the beginning of long ones.
+    whole: BTreeMap<&'a String, String>,
 }
 
 fn text(
@@ -142,20 +258,22 @@ fn text(
                 String::new()
             };
             let table = table(&[heads].into_iter().chain(rows).collect::<Vec<_>>());
-            format!("{table}\n\nEffects: {}{rest}", line(status))
+            let is_cut = table.contains('…') && !holds.whole.is_empty();
+            let way = if is_cut { ". --output json has the whole data" } else { "" };
+            format!("{table}\n\nEffects: {}{rest}{way}", line(status))
         }
     }
 }
 
 fn cells(effect: &WaitingEffect, is_held: bool, holds: &Holds<'_>) -> Vec<String> {
     let WaitingEffect { summary, age_ms, attempts, next_in_ms, error } = effect;
+    let whole = holds.whole.get(&summary.id);
     let next = match next_in_ms {
         None => "running".to_owned(),
         _ if is_held => match summary.id.rsplit('-').next().and_then(|id| holds.states.get(id)) {
             Some(LaterEffect { state, args, .. }) => {
-                // Its receiver would drop it, although it is another request. The list has only the beginning of long ones.
-                let is_same =
-                    |it: &String| one_line(it).starts_with(summary.data.trim_end_matches('…'));
+                // Its receiver would drop it, although it is another request.
+                let is_same = |old: &String| whole.is_none_or(|new| old == new);
                 let other =
                     if args.as_ref().is_none_or(is_same) { "" } else { ", WITH OTHER ARGUMENTS" };
                 format!("held; {} in the old cluster{other}", state.words())
@@ -167,15 +285,20 @@ fn cells(effect: &WaitingEffect, is_held: bool, holds: &Holds<'_>) -> Vec<String
         Some(ms) => format!("in {}", age_text(ms.next_multiple_of(1000))),
     };
     let (age, attempts) = (age_text(*age_ms), attempts.to_string());
+    let data =
+        whole.map_or_else(|| summary.data.clone(), |args| shortened(&one_line(args), SHOWN_CHARS));
     let error = error.as_deref().unwrap_or("-");
-    row([&summary.id, &summary.name, &age, &attempts, &next, &summary.data, error])
+    row([&summary.id, &summary.name, &age, &attempts, &next, &data, error])
 }
 
 fn to_json(
     WaitingEffect { summary, age_ms, attempts, next_in_ms, error }: &WaitingEffect,
+    whole: &BTreeMap<&String, String>,
 ) -> Value {
+    let data = whole.get(&summary.id).unwrap_or(&summary.data);
     json!({
-        "id": summary.id, "name": summary.name, "time_ms": summary.time_ms, "data": summary.data,
+        "id": summary.id, "name": summary.name, "time_ms": summary.time_ms, "data": data,
+        "is_shortened": !whole.contains_key(&summary.id) && data.ends_with('…'),
         "age_ms": age_ms, "attempts": attempts, "next_in_ms": next_in_ms, "error": error,
     })
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::error::CliError;
 use super::output::Report;
-use super::timers::leader;
+use super::own_tables::leader;
 use crate::Client;
 
 pub(super) async fn run(client: &Client, limit_mib: Option<u64>) -> Result<Report, CliError> {

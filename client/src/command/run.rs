@@ -173,10 +173,13 @@ async fn ask(client: &Client, common: &Common, verb: Verb) -> Result<Report, Cli
         Verb::Compare => program::compare(client, common).await,
         Verb::Recompute { unchecked } => program::recompute(client, unchecked, common).await,
         Verb::Sql(sql) => Box::pin(sql.run(client, common.output)).await,
-        Verb::Timers { action } => super::timers::run(client, action).await,
+        Verb::Timers { version, action } => {
+            Box::pin(super::timers::run(client, version, action)).await
+        }
+        Verb::Drop(drop) => Box::pin(drop.run(client)).await,
         Verb::Workflows(workflows) => Box::pin(workflows.run(client)).await,
-        Verb::Effects { action } => {
-            Box::pin(super::effects::run(client, action, common.output)).await
+        Verb::Effects { version, action } => {
+            Box::pin(super::effects::run(client, version, action, common.output)).await
         }
         Verb::Pause(target) => Box::pin(target.pause(client)).await,
         Verb::Resume(stop) => Box::pin(stop.end(client)).await,

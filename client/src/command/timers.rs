@@ -8,12 +8,13 @@ use clap::{Args, Subcommand};
 use protocol::client::operator::{CallError, Operator, Request, Timers};
 use protocol::internal::edits::Edit;
 use protocol::machine::timers::{LEVEL, Listing, MAX_EVENTS, MAX_LISTED, Selection, Work};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::error::CliError;
-use super::nodes;
 use super::output::{Report, row, table, utc};
-use crate::{Client, Options};
+use super::own_tables::{self, leader};
+use super::selection::{self, List, Meant};
+use crate::Client;
 
 /// Work that fails again can make the program rebuild its state.
 const RETRY_LIMIT: Duration = Duration::from_mins(2);
@@ -53,23 +54,36 @@ pub(crate) struct Which {
     all: bool,
 }
 
-pub(super) async fn run(client: &Client, action: Option<Action>) -> Result<Report, CliError> {
+pub(super) async fn run(
+    client: &Client,
+    version: Option<Meant>,
+    action: Option<Action>,
+) -> Result<Report, CliError> {
+    if let Some(version) = version {
+        return selection::list(
+            client,
+            version,
+            List::Timers,
+            matches!(action, None | Some(Action::List)),
+        )
+        .await;
+    }
     match action.unwrap_or(Action::List) {
         Action::List => {
             let selection = Selection::first(MAX_LISTED, MAX_LISTED);
             let Timers { listing, keeps_failed_work, .. } =
                 list(client, &leader(client).await?, selection, None).await?;
             let Listing { waiting_count, failed_count, waiting, failed, refused, .. } = &listing;
-            let json = json!({
+            let mut json = json!({
                 "waiting_count": waiting_count, "failed_count": failed_count, "waiting": waiting,
                 "failed": failed, "refused": refused, "keeps_failed_work": keeps_failed_work,
             });
+            add_arguments(client, &listing, &mut json).await;
             Ok(Report::new(text(&listing, keeps_failed_work), json))
         }
         Action::Fire { id } => {
             let result =
-                super::workflows::edit(client, &Edit::Timer { id: id.clone(), fires: true })
-                    .await?;
+                own_tables::edit(client, &Edit::Timer { id: id.clone(), fires: true }).await?;
             let has_failed = result["has_failed"] == true;
             let text = if has_failed {
                 format!("The timer {id} has failed, and is kept. See `outrigger timers`")
@@ -79,7 +93,7 @@ pub(super) async fn run(client: &Client, action: Option<Action>) -> Result<Repor
             Ok(Report::new(text, result).with_exit_code(has_failed.into()))
         }
         Action::Cancel { id } => {
-            super::workflows::edit(client, &Edit::Timer { id: id.clone(), fires: false }).await?;
+            own_tables::edit(client, &Edit::Timer { id: id.clone(), fires: false }).await?;
             Ok(Report::new(format!("Success! Cancelled the timer {id}"), json!({"cancelled": id})))
         }
         Action::Retry(which) => Ok(retried(&change(client, which, true).await?)),
@@ -95,13 +109,22 @@ pub(super) async fn run(client: &Client, action: Option<Action>) -> Result<Repor
     }
 }
 
-const NOTHING: &str = "No work has failed. Nothing was changed";
+/// The `command` of a timer is a text for people, and may be shortened.
+async fn add_arguments(client: &Client, listing: &Listing, json: &mut Value) {
+    if own_tables::functions(client).await.is_none() {
+        return;
+    }
+    let ids = listing.waiting.iter().map(|it| &it.id).chain(listing.failed.iter().map(|it| &it.id));
+    let whole = own_tables::arguments_of(client, "outrigger_work", ids).await;
 
-pub(super) async fn leader(client: &Client) -> Result<Operator, CliError> {
-    let ((at, _), options) = (nodes::leader(client).await?, client.options());
-    let Options { credentials, cluster, connect_timeout, .. } = options;
-    Ok(Operator::connect(&at, credentials.as_ref(), *cluster, *connect_timeout).await?)
+    for list in ["waiting", "failed"] {
+        for item in json[list].as_array_mut().into_iter().flatten() {
+            item["args"] = json!(item["id"].as_str().and_then(|id| whole.get(&id.to_owned())));
+        }
+    }
 }
+
+const NOTHING: &str = "No work has failed. Nothing was changed";
 
 /// `after`: an entry whose effect it must show.
 async fn list(
@@ -176,6 +199,7 @@ fn retried(Changed { ended, refused, failed }: &Changed) -> Report {
 fn text(listing: &Listing, keeps_failed_work: bool) -> String {
     let Listing { waiting_count, failed_count, waiting, failed, refused, .. } = listing;
     let what = |it: &Work| match (&it.command, &it.effect) {
+        (Some(command), _) if it.workflow.is_some() => command.clone(),
         (Some(command), _) => format!("timer: {command}"),
         (None, name) => format!("outcome: {}", name.as_deref().unwrap_or("-")),
     };
@@ -202,6 +226,9 @@ fn text(listing: &Listing, keeps_failed_work: bool) -> String {
     };
     let (waits, fails) = (count(*waiting_count, waiting.len()), count(*failed_count, failed.len()));
     let _ = write!(text, "Waiting timers: {waits}. Failed work: {fails}");
+    if text.contains('…') {
+        text.push_str("\nWith tables, --output json has the whole arguments");
+    }
     if !keeps_failed_work {
         let _ = write!(text, "\nWork that fails is dropped until level {LEVEL}: upgrade all nodes");
     } else if *failed_count > 0 {

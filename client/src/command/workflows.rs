@@ -2,27 +2,23 @@
 
 use std::fmt::Write;
 
-use anyhow::anyhow;
 use clap::{Args, Subcommand, ValueEnum};
-use protocol::client::archive::Base64;
-use protocol::client::operator::Request;
-use protocol::internal::edits::{self, Edit, Edited};
-use protocol::machine::tables::{self, SQL_QUERY};
-use serde::de::DeserializeOwned;
+use protocol::internal::edits::{self, Bulk, Edit};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::error::CliError;
 use super::output::{Report, row, table, utc};
-use super::quoting;
-use crate::{Client, Error, Refusal};
+use super::own_tables::{cell, edit, failure, has_table, page, select};
+use super::selection::{Meant, Selection, workflows_of_version};
+use crate::Client;
 
-const NO_TABLES: &str = "only a program with tables has workflows";
 /// Characters of a value in a table.
 const SHOWN_CHARS: usize = 60;
-/// The steps are read so many at a time, and each of their values up to so many characters, because an answer has a limit.
-const PAGE_STEPS: u32 = 100;
-const READ_CHARS: u32 = 1000;
+/// The same for the arguments, the result and the error of the workflow that is shown.
+const FACT_CHARS: usize = 1000;
+/// A list reads so much of each error, because an answer has a limit. A longer one is then read alone.
+const LISTED_ERROR_CHARS: usize = 300;
 
 /// Arguments of `workflows`.
 #[derive(Args, Debug)]
@@ -45,6 +41,12 @@ struct Filter {
     /// Only those whose id begins with this text
     #[arg(long)]
     prefix: Option<String>,
+    /// Only those that this version has begun
+    #[arg(long, value_name = "VERSION")]
+    version: Option<Meant>,
+    /// With --version: also those that it has only continued
+    #[arg(long, requires = "version")]
+    continued: bool,
     /// Most workflows that are shown
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1000))]
     limit: u32,
@@ -81,19 +83,32 @@ enum Action {
     /// Raise Cancelled in a workflow, so that it can compensate
     Cancel(Id),
     /// Let a failed or parked workflow go on. Exit code 1 if it fails again
-    Retry(Id),
+    Retry(Which),
     /// Let a workflow rest until `retry`. No upgrade is refused for it
     Park(Id),
     /// End a workflow at once, without its compensation
     Drop(Id),
     /// Delete a workflow that has ended, with its arguments and results. Its id is free again
-    Delete(Id),
+    Delete(Which),
 }
 
 #[derive(Args, Debug)]
 struct Id {
     /// As in the list
     id: String,
+}
+
+#[derive(Args, Debug)]
+struct Which {
+    /// As in the list
+    #[arg(required_unless_present = "version")]
+    id: Option<String>,
+    /// All that this version has begun. `delete` then takes only the dropped ones
+    #[arg(long, value_name = "VERSION", conflicts_with = "id")]
+    version: Option<Meant>,
+    /// With --version: also those that it has only continued
+    #[arg(long, requires = "version")]
+    continued: bool,
 }
 
 /// The fields are the columns of [`COLUMNS`].
@@ -109,13 +124,27 @@ struct Listed {
     waits_for: Option<String>,
     error: Option<String>,
     cancelled_too_late: u8,
+    /// The words after `resume` that let it go on.
+    pause: Option<String>,
+}
+
+impl Listed {
+    async fn complete(&mut self, client: &Client) -> Result<(), CliError> {
+        if self.error.as_ref().is_some_and(|error| error.chars().count() >= LISTED_ERROR_CHARS) {
+            let sql = "SELECT error FROM outrigger_workflows WHERE id = ?";
+            let whole: Vec<[Option<String>; 1]> = select(client, sql, json!([self.id])).await?;
+            self.error = whole.concat().pop().flatten();
+        }
+        Ok(())
+    }
 }
 
 const TOO_LATE: &str = "a cancellation came too late";
-/// Below level 13, the table lacks the last column. Its name then means the column of the outer query.
+/// Below level 13, the tables lack the last two columns. Such a name then means the column of the outer query.
 const COLUMNS: &str = "id, name, state, started_ms, ended_ms, is_cancelled, \
     (SELECT trim(kind || ' ' || s.name) FROM outrigger_steps s WHERE workflow = w.id AND s.ended_ms IS NULL ORDER BY number), substr(error, 1, 300), \
-    (SELECT (SELECT cancelled_too_late FROM outrigger_workflows WHERE id = w.id) FROM (SELECT NULL AS cancelled_too_late)) IS 1";
+    (SELECT (SELECT cancelled_too_late FROM outrigger_workflows WHERE id = w.id) FROM (SELECT NULL AS cancelled_too_late)) IS 1, \
+    (SELECT (SELECT max(waits_for) FROM outrigger_work WHERE workflow = w.id) FROM (SELECT NULL AS waits_for))";
 
 #[derive(Deserialize, Serialize)]
 struct Step {
@@ -135,50 +164,33 @@ struct Step {
     due_ms: Option<u64>,
 }
 
-fn failure(text: &str) -> CliError {
-    CliError::Timers(anyhow!("{text}"))
-}
-
-/// Before their first entry of level 12, the tables have no workflows.
-async fn select<T: DeserializeOwned>(
-    client: &Client,
-    sql: &str,
-    values: Value,
-) -> Result<Vec<T>, CliError> {
-    let answer = client
-        .query(format!("{SQL_QUERY} {}", json!({ "sql": sql, "values": values })).into())
-        .await;
-    if let Err(Error::Refused(Refusal::Machine(why))) = &answer {
-        return Err(failure(
-            &tables::Refusal::parse(why).map_or(NO_TABLES.to_owned(), |it| it.detail),
-        ));
-    }
-    let answer: Value = serde_json::from_slice(&answer?.result).unwrap_or_default();
-    Vec::deserialize(&answer["rows"]).map_err(|_other| failure(NO_TABLES))
-}
-
 async fn has_workflows(client: &Client) -> Result<bool, CliError> {
-    let sql = "SELECT 1 FROM sqlite_schema WHERE name = 'outrigger_workflows'";
-    Ok(!select::<Value>(client, sql, json!([])).await?.is_empty())
+    has_table(client, "outrigger_workflows").await
 }
 
-/// Lets the leader write an edit. It is not sent again, because a message would then arrive twice.
-pub(super) async fn edit(client: &Client, edit: &Edit) -> Result<Value, CliError> {
-    let (leader, edit) = (super::timers::leader(client).await?, Base64::of(&edit.encode()));
-    match leader.call(&Request::Edit { edit }, client.options().timeout).await? {
-        Edited::Done { result, .. } => Ok(result),
-        Edited::Refused(why) => Err(failure(&why)),
-        Edited::Undecided(why) => {
-            Err(failure(&format!("it is not known whether that has happened: {why}")))
-        }
+impl Which {
+    /// Returns the id, unless it means the workflows of a version. Then it acts on those.
+    async fn one_or_all(
+        self,
+        client: &Client,
+        action: Bulk,
+    ) -> Result<Result<Id, Report>, CliError> {
+        let Some(version) = self.version else {
+            return Ok(Ok(Id { id: self.id.unwrap_or_default() }));
+        };
+        let (verb, states) = if action == Bulk::RetryWorkflows {
+            ("Retried", "state IN ('failed', 'parked')")
+        } else {
+            ("Deleted", "state = 'dropped'")
+        };
+        let mut selection = Selection::of(client, version).await?;
+        selection.with_continued = self.continued;
+        selection.of_workflows = states;
+
+        let ids = selection.act_on_workflows(action).await?;
+        let text = format!("{verb} workflows: {}{}", ids.len(), selection.doubts().await?);
+        Ok(Err(Report::new(text, json!({ "ids": ids }))))
     }
-}
-
-/// Users' text stays on its line.
-fn cell(text: &str, most_chars: usize) -> String {
-    let mut shown: String = text.chars().take(most_chars).collect();
-    shown.extend((shown.len() < text.len()).then_some('…'));
-    quoting::value(shown.as_bytes())
 }
 
 impl Workflows {
@@ -188,10 +200,16 @@ impl Workflows {
             Action::Show(Id { id }) => return show(client, &id).await,
             Action::Send { to, name, json } => (to, edits::Action::Send(name, json)),
             Action::Cancel(id) => (id, edits::Action::Cancel),
-            Action::Retry(id) => (id, edits::Action::Retry),
+            Action::Retry(which) => match which.one_or_all(client, Bulk::RetryWorkflows).await? {
+                Ok(id) => (id, edits::Action::Retry),
+                Err(report) => return Ok(report),
+            },
             Action::Park(id) => (id, edits::Action::Park),
             Action::Drop(id) => (id, edits::Action::Drop),
-            Action::Delete(id) => (id, edits::Action::Delete),
+            Action::Delete(which) => match which.one_or_all(client, Bulk::DeleteWorkflows).await? {
+                Ok(id) => (id, edits::Action::Delete),
+                Err(report) => return Ok(report),
+            },
         };
         let (is_retry, needs_function) = (
             action == edits::Action::Retry,
@@ -236,13 +254,23 @@ impl Workflows {
 
 async fn list(
     client: &Client,
-    Filter { state, name, prefix, limit }: &Filter,
+    Filter { state, name, prefix, version, continued, limit }: &Filter,
 ) -> Result<Report, CliError> {
     // With a state, SQLite can use its index.
     let condition = format!(
-        "{} AND coalesce(name = ?2, 1) AND coalesce(instr(id, ?3) = 1, 1)",
-        if state.is_some() { "state = ?1" } else { "?1 IS NULL" }
+        "{} AND {} AND coalesce(name = ?3, 1) AND coalesce(instr(id, ?4) = 1, 1)",
+        version.map_or_else(|| "?1 IS NULL".to_owned(), |_| workflows_of_version(*continued)),
+        if state.is_some() { "state = ?2" } else { "?2 IS NULL" }
     );
+    let mut values = json!([null, state, name, prefix]);
+    let mut notes = String::new();
+    if let Some(version) = version {
+        let mut selection = Selection::of(client, *version).await?;
+        selection.with_continued = *continued;
+        values[0] = json!(selection.version.to_string());
+        notes = selection.doubts().await?;
+    }
+
     let (mut listed, mut counts) = (Vec::<Listed>::new(), Vec::<(String, u64)>::new());
     if has_workflows(client).await? {
         let newest = format!(
@@ -251,14 +279,23 @@ async fn list(
         let sql = format!(
             "SELECT {COLUMNS} FROM outrigger_workflows w WHERE id IN ({newest}) ORDER BY started_ms DESC, id"
         );
-        listed = select(client, &sql, json!([state, name, prefix])).await?;
+        listed = select(client, &sql, values.clone()).await?;
+        for one in &mut listed {
+            one.complete(client).await?;
+        }
         let sql = format!(
             "SELECT state, count(*) FROM outrigger_workflows WHERE {condition} GROUP BY state"
         );
-        counts = select(client, &sql, json!([state, name, prefix])).await?;
+        counts = select(client, &sql, values).await?;
     }
     let cells = listed.iter().map(|it| {
-        let last = it.error.as_ref().or(it.waits_for.as_ref()).map(|it| cell(it, 2 * SHOWN_CHARS));
+        let pause = it.pause.as_ref().map(|pause| format!("`outrigger resume {pause}`"));
+        let last = it
+            .error
+            .as_ref()
+            .or(pause.as_ref())
+            .or(it.waits_for.as_ref())
+            .map(|it| cell(it, 2 * SHOWN_CHARS));
         let last = last.or_else(|| (it.cancelled_too_late > 0).then(|| TOO_LATE.to_owned()));
         row([
             &cell(&it.id, usize::MAX),
@@ -283,22 +320,54 @@ async fn list(
     };
     let counts: serde_json::Map<_, _> =
         counts.into_iter().map(|(state, count)| (state, count.into())).collect();
-    Ok(Report::new(text, json!({ "counts": counts, "workflows": listed })))
+    let brakes = super::brakes::state(client).await.unwrap_or_default();
+    notes.extend(brakes.warnings(protocol::wall_clock_ms()).map(|warning| format!("\n{warning}")));
+    Ok(Report::new(text + &notes, json!({ "counts": counts, "workflows": listed })))
 }
 
 async fn steps(client: &Client, id: &str) -> Result<Vec<Step>, CliError> {
-    let sql = format!(
-        "SELECT s.number, wait, kind, s.name, substr(s.args, 1, {READ_CHARS}), began_ms, ended_ms, substr(value, 1, {READ_CHARS}), \
-         substr(refusal || ': ' || detail, 1, {READ_CHARS}), link, t.entry || '-' || t.number, at_ms FROM outrigger_steps s \
-         LEFT JOIN outrigger_work t ON t.workflow = s.workflow AND step = s.number WHERE s.workflow = ? AND s.number > ? ORDER BY s.number LIMIT {PAGE_STEPS}"
-    );
+    let rows = "SELECT s.*, refusal || ': ' || detail AS refused, t.entry || '-' || t.number AS timer, at_ms, s.number AS place \
+                FROM outrigger_steps s LEFT JOIN outrigger_work t ON t.workflow = s.workflow AND step = s.number \
+                WHERE s.workflow = ? AND s.number > ?";
+    let columns =
+        "number, wait, kind, name, args, began_ms, ended_ms, value, refused, link, timer, at_ms";
+    let bytes = "octet_length(args) + octet_length(coalesce(value, refused, '')) + 300";
+    let sql = page(rows, columns, "place", bytes);
+
     let mut all = Vec::new();
     loop {
         let page: Vec<Step> = select(client, &sql, json!([id, all.len()])).await?;
-        let is_last = page.len() < PAGE_STEPS as usize;
-        all.extend(page);
-        if is_last {
+        if page.is_empty() {
             return Ok(all);
+        }
+        all.extend(page);
+    }
+}
+
+/// Returns the name, the time and the value of each.
+async fn unread_messages(
+    client: &Client,
+    id: &str,
+) -> Result<Vec<(String, u64, String)>, CliError> {
+    let rows = "SELECT * FROM outrigger_messages WHERE workflow = ? AND (entry, number) > (?, ?)";
+    let sql = page(
+        rows,
+        "entry, number, name, time_ms, value",
+        "entry, number",
+        "octet_length(value) + 200",
+    );
+
+    let mut all = Vec::new();
+    let mut last = [0; 2];
+    loop {
+        let page: Vec<(u64, u64, String, u64, String)> =
+            select(client, &sql, json!([id, last[0], last[1]])).await?;
+        if page.is_empty() {
+            return Ok(all);
+        }
+        for (entry, number, name, time_ms, value) in page {
+            last = [entry, number];
+            all.push((name, time_ms, value));
         }
     }
 }
@@ -342,15 +411,14 @@ async fn show(client: &Client, id: &str) -> Result<Report, CliError> {
         || failure(&format!("there is no workflow {id:?}; `outrigger workflows` lists them"));
     has_workflows(client).await?.then_some(()).ok_or_else(missing)?;
     let sql = format!("SELECT {COLUMNS} FROM outrigger_workflows w WHERE id = ?");
-    let it: Listed = select(client, &sql, json!([id])).await?.pop().ok_or_else(missing)?;
-    let sql = format!(
-        "SELECT substr(args, 1, {READ_CHARS}), substr(result, 1, {READ_CHARS}), parent FROM outrigger_workflows WHERE id = ?"
-    );
+    let mut it: Listed = select(client, &sql, json!([id])).await?.pop().ok_or_else(missing)?;
+    it.complete(client).await?;
+    let sql = "SELECT args, result, parent FROM outrigger_workflows WHERE id = ?";
     let [args, result, parent]: [Option<String>; 3] =
-        select(client, &sql, json!([id])).await?.pop().ok_or_else(missing)?;
-    let sql = "SELECT name, time_ms, substr(value, 1, 200) FROM outrigger_messages WHERE workflow = ? ORDER BY entry, number";
-    let (messages, steps): (Vec<(String, u64, String)>, _) =
-        (select(client, sql, json!([id])).await?, steps(client, id).await?);
+        select(client, sql, json!([id])).await?.pop().ok_or_else(missing)?;
+    let messages = unread_messages(client, id).await?;
+    let steps = steps(client, id).await?;
+
     let state = match it {
         Listed { cancelled_too_late: 1.., .. } => format!("{}; {TOO_LATE}", it.state),
         Listed { is_cancelled: 1.., ended_ms: None, .. } => {
@@ -361,6 +429,7 @@ async fn show(client: &Client, id: &str) -> Result<Report, CliError> {
     let facts = [
         ("workflow", Some(format!("{} {}", it.name, args.as_deref().unwrap_or_default()))),
         ("state", Some(state)),
+        ("paused", it.pause.as_ref().map(|pause| format!("until `outrigger resume {pause}`"))),
         ("parent", parent.clone()),
         ("started", Some(utc(it.started_ms))),
         ("ended", it.ended_ms.map(utc)),
@@ -369,7 +438,7 @@ async fn show(client: &Client, id: &str) -> Result<Report, CliError> {
     ];
     let facts: Vec<_> = facts
         .into_iter()
-        .filter_map(|(name, it)| Some(row([name, &cell(&it?, usize::MAX)])))
+        .filter_map(|(name, it)| Some(row([name, &cell(&it?, FACT_CHARS)])))
         .collect();
     let mut text = table(&facts);
     let mut add = |head: Vec<String>, rows: Vec<Vec<String>>| {
@@ -385,6 +454,9 @@ async fn show(client: &Client, id: &str) -> Result<Report, CliError> {
         .iter()
         .map(|(name, at_ms, value)| row([name, &utc(*at_ms), &cell(value, SHOWN_CHARS)]));
     add(row(["UNREAD MESSAGE", "SENT", "VALUE"]), unread.collect());
+    if text.contains('…') {
+        text.push_str("\n\n--output json has the whole values");
+    }
     let messages: Vec<_> = messages
         .iter()
         .map(|(name, at_ms, value)| json!({ "name": name, "time_ms": at_ms, "value": value }))

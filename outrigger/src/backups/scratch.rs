@@ -141,7 +141,7 @@ fn check_neighbours(source: &Path, until: Option<Moment>) -> Result<()> {
         )));
     } else if let Some((later, end)) = folders.later_than(&own) {
         eprint_line(&format!(
-            "warning: {address}/{later} ends later, at about {end}. If --load is left from an earlier restore, this node now lacks \
+            "warning: {address}/{later} ends later, at about {end}. That may be a copy for a test. But if --load is left from an earlier restore, this node now lacks \
              the writes since then: stop it, empty its directory, and load that archive"
         ));
     }

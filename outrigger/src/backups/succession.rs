@@ -23,7 +23,7 @@ use crate::base::output::eprint_line;
 pub(crate) const NOTE: &str = "successor";
 /// Beside it, once that cluster has obeyed. An earlier release does not, and a damaged note stops nobody.
 pub(crate) const STOPPED: &str = "stopped";
-pub(crate) const CONSEQUENCE: &str = "if it has level 14 and reaches its bucket, it refuses writes within a minute, and performs no effects";
+pub(crate) const CONSEQUENCE: &str = "if it runs release 0.1.22 or later and reaches its bucket, it refuses writes within a minute, and performs no effects";
 /// The name of a file has the time of its first entry, so a span ends somewhat later than it says.
 const FILE_MS: u64 = 60_000;
 

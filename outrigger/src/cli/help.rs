@@ -10,7 +10,7 @@ use clap::Command;
 const GROUPS: [(&str, &str); 11] = [
     ("Write and run a program", "init dev deploy call query sql logs stop"),
     ("Change and inspect a program", "upgrade check workflows timers effects log"),
-    ("Stop a bad version", "pause resume rollback"),
+    ("Stop a bad version", "pause resume rollback drop"),
     ("Watch a cluster", "status top explain health members ps"),
     ("Back up, restore and move data", "save export import as-of bring-back unpack purge"),
     ("Run nodes in production", "node leave transfer snapshot level log-filter"),

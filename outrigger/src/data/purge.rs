@@ -157,6 +157,9 @@ fn out_of_reach(mut archives: Vec<String>, [timers, effects, staged]: [u64; 3]) 
         .iter()
         .map(|it| format!("the archive '{it}', until its time ends (--keep-for)"))
         .collect();
+    places.extend((!archives.is_empty()).then(|| {
+        "the copies of a backup or a restore test that is running, in the leader's directory tmp, until that ends".to_owned()
+    }));
     places.push(
         "earlier backups, archives and exports, and the directories of former members".to_owned(),
     );

@@ -10,6 +10,8 @@ use protocol::machine::versions::Version;
 use raft_client::{MemberStatus, NodeStatus};
 use serde::{Deserialize, Serialize};
 
+use crate::upgrade::deployed::Strictness;
+
 /// An answer begins with this. Any other line is progress, or the noise of a login script.
 pub(super) const ANSWER_PREFIX: &str = "\u{1e}";
 /// The agent ends after this time without a byte, so that a lost connection does not keep its lock.
@@ -57,7 +59,7 @@ pub(super) enum Request {
     /// Returns when the node has caught up, and runs the program.
     Await,
     /// Makes the dry run of a release. Returns its version.
-    Try { release: String, is_forced: bool, limit: Option<Duration> },
+    Try { release: String, strictness: Strictness },
     /// Offers a release. Returns whether the cluster runs it; unless it `waits`, other hosts may still lack it.
     Switch { release: String, version: Version, waits: bool },
     /// Returns the [numbers](protocol::internal::functions::Functions) of this node.

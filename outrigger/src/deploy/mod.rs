@@ -61,6 +61,7 @@ use crate::base::waiting::runtime;
 
 /// Arguments of `outrigger deploy`.
 #[derive(Args, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct Deploy {
     /// The settings. Their directory is the project
     #[arg(value_name = "FILE", default_value = settings::FILE)]
@@ -89,6 +90,12 @@ pub(crate) struct Deploy {
     /// Switch although the dry run of the program objects; the log says who did it. Also forget what an earlier watch has found
     #[arg(long)]
     force: bool,
+    /// Let the dry run object to each answer, row, timer, effect, workflow or schedule that differs, as the setting strict does
+    #[arg(long)]
+    strict: bool,
+    /// Go on although these differ. Unlike --force, it keeps the other checks
+    #[arg(long)]
+    accept_differences: bool,
     /// Let this secret return to a value that a later deployment has replaced
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     earlier_secret: Vec<String>,

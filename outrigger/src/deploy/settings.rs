@@ -37,6 +37,9 @@ pub(super) struct Settings {
     #[serde(default)]
     pub(super) names: Vec<String>,
     watch: Option<String>,
+    /// Whether the dry run objects to each difference.
+    #[serde(default)]
+    pub(super) strict: bool,
     pub(super) cluster: Option<String>,
     /// Further settings of each node.
     #[serde(default)]

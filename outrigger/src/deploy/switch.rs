@@ -14,6 +14,7 @@ use super::setup::UNWATCHED;
 use super::verdict::{Moments, Verdict};
 use super::{Deployment, say};
 use crate::base::waiting::pause;
+use crate::upgrade::deployed::Strictness;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const NUMBERS_LIMIT: Duration = Duration::from_secs(10);
@@ -124,16 +125,18 @@ impl Deployment<'_> {
     }
 
     fn switch(&mut self, old: Option<&Deployed>) -> Result<()> {
-        let (release, given) = (self.project.release.name().clone(), self.given);
+        let strictness = Strictness {
+            is_forced: self.given.force,
+            is_strict: (self.given.strict || self.project.settings.strict)
+                && !self.given.accept_differences,
+            limit: self.given.trial_time,
+        };
+        let release = self.project.release.name().clone();
         let rank =
             |it: &&mut Host| (it.facts.node.as_ref().is_some_and(|it| it.works), !it.leads());
         let host = self.running().max_by_key(rank).context("no node answers")?;
         say(&format!("Trying the release {release} on {}", host.name));
-        let tried = host.ask(&Request::Try {
-            release: release.clone(),
-            is_forced: given.force,
-            limit: given.trial_time,
-        });
+        let tried = host.ask(&Request::Try { release: release.clone(), strictness });
         let switched = tried.and_then(|new: Version| {
             self.note_commit(Some(new));
             self.offer(&(new, release))?;

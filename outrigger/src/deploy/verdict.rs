@@ -248,7 +248,7 @@ mod tests {
     fn numbers(kind: Kind, (calls, failures): (u64, u64)) -> Functions {
         let counts = Counts { calls, failures, ..Counts::default() };
         let function = Function { kind, name: "pay".to_owned(), counts, ..Function::default() };
-        Functions { functions: vec![function], failures: Vec::new() }
+        Functions { functions: vec![function], failures: Vec::new(), ..Functions::default() }
     }
 
     #[test]

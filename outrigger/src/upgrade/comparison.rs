@@ -56,11 +56,24 @@ pub(super) struct Terms {
     pub(super) is_forced: bool,
     /// An author who has saved a file has no clients that it could break.
     pub(super) is_of_author: bool,
+    /// Each difference ends the upgrade.
+    pub(super) is_strict: bool,
+}
+
+impl Terms {
+    pub(super) fn admit(self, has_difference: bool) -> Result<(), Objection> {
+        if self.is_strict && has_difference { Err(Objection::Differs) } else { Ok(()) }
+    }
 }
 
 impl Default for Terms {
     fn default() -> Self {
-        Self { limit: Duration::from_mins(1), is_forced: false, is_of_author: false }
+        Self {
+            limit: Duration::from_mins(1),
+            is_forced: false,
+            is_of_author: false,
+            is_strict: false,
+        }
     }
 }
 
@@ -135,7 +148,7 @@ pub(super) async fn run(
     if has_tables(node) {
         print(&comparison.untried());
     }
-    objection.map_or(Ok(()), Err)
+    objection.map_or(terms.admit(comparison.differences.different > 0), Err)
 }
 
 /// What the cluster's version has had, too, is no news.

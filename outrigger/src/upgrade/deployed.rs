@@ -4,13 +4,22 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use protocol::machine::versions::Version;
+use serde::{Deserialize, Serialize};
 
+use super::admission;
 use super::comparison::Terms;
 use super::nodes::Change;
-use super::objection;
 use super::switch::{self, Outcome};
 use crate::supervisor::control::Description;
 use crate::supervisor::readiness;
+
+/// What the flags and the settings of `deploy` say about its dry run.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Strictness {
+    pub(crate) is_forced: bool,
+    pub(crate) is_strict: bool,
+    pub(crate) limit: Option<Duration>,
+}
 
 async fn read(node: &Description) -> Result<Change> {
     readiness::wait_for_starting(node).await;
@@ -22,14 +31,17 @@ async fn read(node: &Description) -> Result<Change> {
 /// Makes the dry run of the files, and returns their version.
 pub(crate) async fn try_files(
     node: &Description,
-    is_forced: bool,
-    limit: Option<Duration>,
+    Strictness { is_forced, is_strict, limit }: Strictness,
 ) -> Result<Version> {
     let change = read(node).await?;
-    let terms =
-        Terms { limit: limit.unwrap_or(Terms::default().limit), is_forced, is_of_author: false };
+    let terms = Terms {
+        limit: limit.unwrap_or(Terms::default().limit),
+        is_forced,
+        is_of_author: false,
+        is_strict,
+    };
     if change.old != change.new {
-        objection::raise_or_pass(node, &change, terms).await?;
+        admission::raise_or_pass(node, &change, terms).await?;
     }
     Ok(change.new)
 }

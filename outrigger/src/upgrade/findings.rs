@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use protocol::internal::NOT_APPLIED;
+use protocol::internal::deeds::Deeds;
 use protocol::internal::functions::{Counts, Kind};
 use protocol::internal::orders::{Cause, Ran};
 use protocol::level::Level;
@@ -14,11 +15,11 @@ use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::inspection::Unfit;
 use protocol::machine::tables::{Invocation, Refusal, UNKNOWN_NAME};
-use serde_json::Value;
 use state_machine::internal::Logged;
 
 use super::comparison::{Comparison, Failure};
-use super::differences::{one_line, side_by_side, without_noise};
+use super::deeds::OtherDeeds;
+use super::differences::one_line;
 use super::objection::Objection;
 use super::trial::Trial;
 use super::waiting;
@@ -26,7 +27,7 @@ use crate::base::output::print;
 
 /// An entry that fails after this time has probably met its time limit.
 const HANGS: Duration = Duration::from_secs(1);
-/// Most lines about effects that differ, and about what breaks.
+/// Most lines about what breaks.
 const MAX_SHOWN: usize = 10;
 
 /// An entry of the log, and as which entry it runs now.
@@ -42,6 +43,7 @@ pub(super) struct Subject<'a> {
 struct Outcome {
     result: CommandResult,
     logged: Logged,
+    deeds: Option<Deeds>,
     /// Of its command, or of a timer, an outcome or a workflow.
     failure: Option<String>,
     /// Whether that is the failure of its migrations.
@@ -53,6 +55,7 @@ impl Outcome {
         let failed = |why, is_unmigrated| Self {
             result: CommandResult::Skipped,
             logged: Logged::default(),
+            deeds: None,
             failure: Some(why),
             is_unmigrated,
         };
@@ -60,22 +63,15 @@ impl Outcome {
             Ok(Ran { setback: Some(it), .. }) => {
                 failed(it.reason, it.cause == i32::from(Cause::Migrations))
             }
-            Ok(Ran { ref runs, .. }) if let Some(run) = runs.first() => {
+            Ok(Ran { ref runs, ref deeds, .. }) if let Some(run) = runs.first() => {
                 let (result, logged) = (run.result(), Logged::of(&run.writes));
                 let failure = failure_in(&result).or_else(|| logged.failures.first().cloned());
-                Self { result, logged, failure, is_unmigrated: false }
+                let deeds = deeds.as_ref().and_then(|json| serde_json::from_str(json).ok());
+                Self { result, logged, deeds, failure, is_unmigrated: false }
             }
             Ok(_) => failed("it has not run".to_owned(), false),
             Err(error) => failed(error.to_string(), false),
         }
-    }
-
-    /// Returns the effects that it plans, like an answer.
-    fn effects(&self) -> CommandResult {
-        let args = |json| serde_json::from_str::<Value>(json).unwrap_or_default();
-        let all =
-            self.logged.effects.iter().map(|it| serde_json::json!({ &*it.name: args(&it.args) }));
-        CommandResult::Done(all.collect::<Value>().to_string().into())
     }
 
     fn refusal(&self) -> Option<Refusal> {
@@ -105,8 +101,7 @@ pub(super) struct Findings {
     pub(super) unmigrated: Option<String>,
     /// The commands at which the old version fails slowly. Events have no name.
     hanging: BTreeSet<String>,
-    /// Entries that plan other effects, by the name of the first: their number, and the newest.
-    effects: BTreeMap<String, (usize, String)>,
+    pub(super) deeds: OtherDeeds,
     calls: BTreeMap<String, Calls>,
     /// The kinds of refusals in whose place the new version gives another, and that one.
     replaced: BTreeMap<String, String>,
@@ -122,7 +117,7 @@ impl Findings {
             comparison: Comparison::new(limit),
             unmigrated: None,
             hanging: BTreeSet::new(),
-            effects: BTreeMap::new(),
+            deeds: OtherDeeds::default(),
             calls: BTreeMap::new(),
             replaced: BTreeMap::new(),
             kinds: BTreeSet::new(),
@@ -168,8 +163,8 @@ impl Findings {
         let extra = new_began.elapsed().saturating_sub(2 * (new_began - began));
         let migrations = second.logged.migrations.take().map(|it| (it, extra));
         // What the old version does differently in two runs does not count. It sees the clock change, too.
-        let is_same = (&first.result, first.effects(), &first.failure)
-            == (&second.result, second.effects(), &second.failure);
+        let is_same = (&first.result, &first.deeds, &first.failure)
+            == (&second.result, &second.deeds, &second.failure);
         let again = if is_same { None } else { Some(Outcome::of(old, subject).await) };
         let again = again.as_ref().unwrap_or(&first);
         self.comparison.time_left = self.comparison.time_left.saturating_sub(began.elapsed());
@@ -185,7 +180,16 @@ impl Findings {
                     Some(Failure::new(logged_at, std::slice::from_ref(entry), answers));
             }
             _ => {
-                self.note_effects(logged_at, [&first, again, &second]);
+                if let [Some(old), Some(again), Some(new)] =
+                    [&first, again, &second].map(|it| it.deeds.as_ref())
+                {
+                    let what = if is_command {
+                        &entry.command[..]
+                    } else {
+                        b"a timer, an outcome or a workflow"
+                    };
+                    self.deeds.add(logged_at, what, [old, again, new]);
+                }
                 // The new version may be the repair for this very command.
                 if is_command
                     && ![&first, again, &second]
@@ -201,14 +205,15 @@ impl Findings {
         migrations
     }
 
-    fn note_effects(&mut self, index: u64, all @ [old, _, new]: [&Outcome; 3]) {
-        let [first, again, second] = all.map(Outcome::effects);
-        if let Some(effect) = old.logged.effects.first().or(new.logged.effects.first())
-            && without_noise(&first, &again, &second).is_some()
-        {
-            let (count, newest) = self.effects.entry(effect.name.clone()).or_default();
-            (*count, *newest) =
-                (*count + 1, format!("entry {index}\n{}", side_by_side(&Ok(first), &Ok(second))));
+    /// Takes an entry at which nothing is due.
+    pub(super) async fn compare_schedules(
+        &mut self,
+        [old, new]: &[Trial; 2],
+        subject: &Subject<'_>,
+    ) {
+        let (old, new) = tokio::join!(Outcome::of(old, subject), Outcome::of(new, subject));
+        if let Some((old, new)) = old.deeds.zip(new.deeds) {
+            self.deeds.note_schedules(&old, &new);
         }
     }
 
@@ -310,13 +315,6 @@ fn is_of_interface(refusal: &Refusal) -> bool {
 impl fmt::Display for Findings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.comparison.fmt(f)?;
-        self.effects.values().take(MAX_SHOWN).try_for_each(|(count, newest)| {
-            let entries = if *count == 1 {
-                "1 entry plans".to_owned()
-            } else {
-                format!("{count} entries plan")
-            };
-            write!(f, "{entries} other effects, such as {newest}")
-        })
+        self.deeds.fmt(f)
     }
 }

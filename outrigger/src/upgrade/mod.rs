@@ -6,8 +6,9 @@
 //! | [`history`], [`trial`], [`comparison`] | old commands; a version that runs them; both versions side by side |
 //! | [`dry_run`], [`findings`] | the same for tables, on the data that each command has met; what it has found, and has not tried |
 //! | [`differences`], [`waiting`] | groups the answers that differ; tries the timers and effects that wait |
+//! | [`deeds`] | the same for the rows, timers, effects and workflows that differ |
 //! | [`commits`] | whether a version is an old one: by its migrations, and by its commit |
-//! | [`objection`] | why a trial ends an upgrade; `--force` |
+//! | [`admission`], [`objection`] | why a trial ends an upgrade; `--force` |
 //! | [`proof`] | replays the workflows that wait with the new version |
 //! | [`probe`] | `upgrade --check`, which an orchestrator runs after a start |
 //! | [`switch`] | offers a version, and waits until the cluster runs it |
@@ -17,9 +18,11 @@
 //! | [`check`] | `outrigger check`, which tries a program without a cluster |
 //! | [`level`] | `outrigger level`, which keeps the way back to the previous Outrigger open |
 
+mod admission;
 pub(crate) mod check;
 pub(crate) mod commits;
 mod comparison;
+mod deeds;
 pub(crate) mod deployed;
 mod differences;
 mod dry_run;
@@ -79,6 +82,12 @@ pub(crate) struct Upgrade {
     /// each node, and load the state
     #[arg(long, conflicts_with_all = ["dry_run", "check", "program"])]
     force: bool,
+    /// Also object to each answer, row, timer, effect, workflow or schedule that differs
+    #[arg(long, conflicts_with_all = ["recompute", "program"])]
+    strict: bool,
+    /// With --strict: go on although these differ. Unlike --force, it keeps the other checks
+    #[arg(long, conflicts_with_all = ["recompute", "program"])]
+    accept_differences: bool,
     /// How long the dry run compares commands [default: 1m]
     #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with_all = ["recompute", "program"])]
     trial_time: Option<Duration>,
@@ -184,11 +193,11 @@ impl Upgrade {
     async fn switch(&self, found: &mut RunningSupervisor, change: &Change) -> Result<()> {
         if self.recompute {
             if change.old != change.new {
-                objection::check_migrations(&found.description, change, self.terms()).await?;
+                admission::check_migrations(&found.description, change, self.terms()).await?;
             }
             comparison::show_recomputed(change).await?;
         } else if change.old != change.new {
-            objection::raise_or_pass(&found.description, change, self.terms()).await?;
+            admission::raise_or_pass(&found.description, change, self.terms()).await?;
         }
         if change.old != change.new {
             commits::tell(&found.description, change, !self.dry_run).await;
@@ -242,6 +251,7 @@ impl Upgrade {
             limit: self.trial_time.unwrap_or(Terms::default().limit),
             is_forced: self.force,
             is_of_author: false,
+            is_strict: self.strict && !self.accept_differences,
         }
     }
 

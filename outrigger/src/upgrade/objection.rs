@@ -8,10 +8,8 @@ use protocol::internal::this_user;
 use protocol::machine::versions::Version;
 use raft_client::Options;
 
-use super::comparison::Terms;
 use super::differences::commands;
 use super::nodes::{Change, unusable};
-use super::{commits, dry_run};
 use crate::base::output::print;
 use crate::supervisor::control::Description;
 
@@ -35,6 +33,12 @@ pub(super) enum Objection {
     /// Only with the edition. Each line has something that works today, and would no longer.
     #[error("the new version breaks what works today:\n{0}")]
     Breaks(String),
+    /// Only if it is strict.
+    #[error("the new version does other things than the running one")]
+    Differs,
+    /// With their names.
+    #[error("the same call gives these effects another key, or none: {0}")]
+    OtherKey(String),
     /// Such as `the migration 002_frozen`.
     #[error("the new version lacks {0}, which the running one has")]
     Lacks(String),
@@ -44,39 +48,6 @@ pub(super) enum Objection {
     NoRoom(String),
     #[error("cannot read the old commands of {node}: {reason}")]
     Unreadable { node: String, reason: String },
-}
-
-/// Makes the checks of an upgrade that an operator has asked for. Only `--force` passes an objection.
-pub(super) async fn raise_or_pass(
-    cluster: &Description,
-    change: &Change,
-    terms: Terms,
-) -> Result<()> {
-    check_migrations(cluster, change, terms).await?;
-    let tried = Box::pin(dry_run::show(cluster, change, terms)).await;
-    settle(tried, cluster, change, terms).await
-}
-
-/// The one check that an upgrade without a dry run gets, too.
-pub(super) async fn check_migrations(
-    cluster: &Description,
-    change: &Change,
-    terms: Terms,
-) -> Result<()> {
-    settle(commits::check_migrations(cluster, change).await, cluster, change, terms).await
-}
-
-async fn settle(
-    outcome: Result<(), Objection>,
-    cluster: &Description,
-    change: &Change,
-    terms: Terms,
-) -> Result<()> {
-    match outcome {
-        Ok(()) => Ok(()),
-        Err(objection) if terms.is_forced => objection.overrule(cluster, change).await,
-        Err(objection) => Err(objection.into_error(change.old)),
-    }
 }
 
 impl Objection {
@@ -104,6 +75,13 @@ impl Objection {
                 "{self}. So its files are probably those of an old branch, and would not know what the tables now hold.\n\
                  The cluster keeps version {old}. Merge the newer files. If you mean to go back, `upgrade --force` passes it."
             ),
+            Self::Differs => anyhow!(
+                "{self}, as shown above.\nThe cluster keeps version {old}. If you mean all these differences, add --accept-differences."
+            ),
+            Self::OtherKey(_) => anyhow!(
+                "{self}. Their receiver would take a repetition for a new request, and might charge twice.\n\
+                 The cluster keeps version {old}. Keep the key. If no earlier call can be repeated any more, `upgrade --force` passes it."
+            ),
             Self::Untried(_) => {
                 anyhow!("{self}. Nothing was changed. Try again, or pass it with `upgrade --force`")
             }
@@ -119,7 +97,11 @@ impl Objection {
             Self::OutOfTime { .. } => Some(format!(
                 "{self}. On this node, run `outrigger upgrade --trial-time 10m`, or `outrigger upgrade --force`"
             )),
-            Self::Workflows(_) | Self::Breaks(_) | Self::Lacks(_) => Some(self.to_string()),
+            Self::Workflows(_)
+            | Self::Breaks(_)
+            | Self::Differs
+            | Self::OtherKey(_)
+            | Self::Lacks(_) => Some(self.to_string()),
             Self::Unusable(_) | Self::Untried(_) | Self::NoRoom(_) | Self::Unreadable { .. } => {
                 None
             }
@@ -127,7 +109,7 @@ impl Objection {
     }
 
     /// Writes into the log who passes this objection.
-    async fn overrule(&self, cluster: &Description, change: &Change) -> Result<()> {
+    pub(super) async fn overrule(&self, cluster: &Description, change: &Change) -> Result<()> {
         let text = self.to_string();
         print(&format!("The dry run objects: {}\n", text.trim_end()));
         let objection = text.lines().next().unwrap_or_default().trim_end_matches(':').to_owned();

@@ -291,7 +291,12 @@ impl Trial {
         blob.push(&entry.header, &entry.command);
         let entries = blob.finish().as_bytes().clone();
         let answer = self
-            .order(Order::Run(Batch { first_index: index, entries, ..Batch::default() }))
+            .order(Order::Run(Batch {
+                first_index: index,
+                entries,
+                wants_deeds: true,
+                ..Batch::default()
+            }))
             .await?;
         // The run may have ended the program.
         self.attach_while(|_| true).await?;

@@ -212,6 +212,11 @@ const CALLS: &[(&str, Reach)] = &[
     (r#""release-effect", "id": "1-1""#, Admin),
     (r#""later-effects", "offset": 0"#, Admin),
     (r#""note-user", "user": "u", "what": "w""#, Admin),
+    (r#""lineage""#, ReadAll),
+    (r#""note-successor", "note": null"#, Admin),
+    (r#""overrule", "note": "n", "user": "u""#, Admin),
+    (r#""note-commit", "version": 1, "commit": {"id": "a", "author": "u", "has_changes": false}"#, Admin),
+    (r#""note-host", "warning": null"#, Admin),
 ];
 
 /// Returns the text between each `before` and the next `after`.

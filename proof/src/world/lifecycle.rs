@@ -8,6 +8,7 @@ use raft::consensus::{Config, HardState, Index, LogId, Membership, NodeInfo, Raf
 use raft::counters::{Metrics, ResultNews};
 use raft::membership::autopilot::Autopilot;
 use raft::pipeline::digest_commits::DigestCommits;
+use raft::pipeline::digest_entries::ExtraEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use raft::pipeline::local_snapshots::LocalSnapshots;
 use raft::process::tasks::{Synced, log_events};
@@ -164,11 +165,12 @@ impl World {
             .with_passed(here.passed)
             .with_machine_timeout(self.plan.machine_timeout_ticks)
             .with_compare_interval(self.plan.has(Feature::Comparisons).then_some(COMPARE_TICKS));
-        let entries = DigestEntries::new(core, &tail, commits, Autopilot::new(self.plan.policy))
-            .with_tick_ms(self.plan.tick / MS)
-            .with_first_command_delayed(self.plan.has(Feature::Tables))
-            .with_archiver(self.plan.has(Feature::Fence))
-            .after_time(log_time_ms);
+        let mut entries =
+            DigestEntries::new(core, &tail, commits, Autopilot::new(self.plan.policy))
+                .with_tick_ms(self.plan.tick / MS)
+                .with_first_command_delayed(self.plan.has(Feature::Tables))
+                .after_time(log_time_ms);
+        entries.handle_extra(ExtraEvent::HasArchiver(self.plan.has(Feature::Fence)));
         let log = Log {
             worker,
             waiting: Vec::new(),

@@ -109,7 +109,6 @@ pub struct ArchiveNote {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<String>,
     /// The ids of those that write there, too.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rivals: Vec<String>,
     /// When the node got this note. It sets that itself.

@@ -14,6 +14,8 @@ use crate::level::Level;
 pub const LEVEL: Level = 11;
 /// Most bytes of rows in one step of an import. Commands wait while the tables take a step.
 pub const SLICE_BYTES: usize = 512 << 10;
+/// Most ids in an [`Edit::Many`]. Commands wait while the tables go through them.
+pub const MAX_SELECTED: usize = 250;
 const FIRST_BYTE: u8 = 0;
 /// The second byte of [`Edit::Pause`], and of [`Edit::Resume`].
 const OF_PAUSES: [u8; 2] = [5, 6];
@@ -72,6 +74,46 @@ pub enum Edit {
         /// When the pause has begun.
         since_ms: u64,
     },
+    /// Acts on work that an operator has selected. What is gone meanwhile is left out. The result is a [`Handled`].
+    Many {
+        /// What happens to each.
+        action: Bulk,
+        /// At most [`MAX_SELECTED`].
+        ids: Vec<String>,
+    },
+    /// Holds the work that a version has begun, or lets it go on. The result says whether that `is_news`.
+    PauseVersion {
+        /// As people see it.
+        version: String,
+        /// Otherwise it ends the pause.
+        is_paused: bool,
+    },
+}
+
+/// What an operator does to selected work. None of it calls the program, which might take a drop for a failure, and try again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Bulk {
+    /// With their children and their effects. A parent that stays is parked.
+    DropWorkflows,
+    /// A workflow that has waited for one is parked.
+    DropEffects,
+    /// Also outcomes, and failed work.
+    DropTimers,
+    /// Those that have failed, or are parked.
+    RetryWorkflows,
+    /// Those that have ended.
+    DeleteWorkflows,
+    /// The ids are those for the receivers of effects. Their keys can then have other arguments.
+    FreeKeys,
+}
+
+/// What an [`Edit::Many`] has done.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Handled {
+    /// The ids that it has acted on.
+    pub done: Vec<String>,
+    /// Those of the dropped effects that their receiver may have got, by the id for that receiver.
+    pub maybe_sent: Vec<String>,
 }
 
 /// What an operator does to a workflow.
@@ -247,6 +289,7 @@ impl Edit {
             | Self::Pause { .. }
             | Self::Resume { .. } => super::EDITIONS_LEVEL,
             Self::Workflow { .. } | Self::Timer { .. } => super::WORKFLOWS_LEVEL,
+            Self::Many { .. } | Self::PauseVersion { .. } => super::ORIGINS_LEVEL,
         }
     }
 
@@ -286,6 +329,21 @@ impl Edit {
             }
             Self::Resume { function, user, .. } => {
                 format!("{user} resumes {}", subject(function.as_deref()))
+            }
+            Self::Many { action, ids } => {
+                let what = match action {
+                    Bulk::DropWorkflows => "drops the workflows",
+                    Bulk::DropEffects => "drops the effects",
+                    Bulk::DropTimers => "drops the timers",
+                    Bulk::RetryWorkflows => "retries the workflows",
+                    Bulk::DeleteWorkflows => "deletes the workflows",
+                    Bulk::FreeKeys => "frees the keys of the effects",
+                };
+                format!("an operator {what} {}", ids.join(", "))
+            }
+            Self::PauseVersion { version, is_paused } => {
+                let verb = if *is_paused { "pauses" } else { "resumes" };
+                format!("an operator {verb} the work of version {version}")
             }
             Self::Purge { .. } => "an operator purges the stored answers".to_owned(),
             Self::Import { step: Step::Begin(Plan { parts, merge }), .. } => {
@@ -344,6 +402,8 @@ mod tests {
             (workflow(Action::Delete), "0003017705"),
             (Edit::Pause { function: Some("f".into()), user: "u".into() }, "00050101660175"),
             (Edit::Resume { function: None, user: "u".into(), since_ms: 7 }, "000600017507"),
+            (Edit::Many { action: Bulk::FreeKeys, ids: vec!["i".into()] }, "000705010169"),
+            (Edit::PauseVersion { version: "v".into(), is_paused: true }, "0008017601"),
         ] {
             let is_of_pauses = matches!(edit, Edit::Pause { .. } | Edit::Resume { .. });
             assert_eq!(Edit::of_pauses(&edit.encode()).is_some(), is_of_pauses);

@@ -26,6 +26,22 @@ pub struct Functions {
     pub functions: Vec<Function>,
     /// The newest first.
     pub failures: Vec<Failure>,
+    /// For each name: what the tables remember of its effects that were given up. That outlasts a restart.
+    pub given_up: Vec<GivenUp>,
+    /// The versions whose work an operator has paused.
+    pub paused_versions: Vec<String>,
+}
+
+/// The newest effect of a name that has failed at its last try.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GivenUp {
+    /// Of its function.
+    pub name: String,
+    /// By the cluster's time.
+    pub at_ms: u64,
+    /// Of its last try.
+    pub error: String,
 }
 
 /// What a function is called for.
@@ -209,7 +225,7 @@ impl Functions {
     pub fn warnings(&self, now_ms: u64) -> impl Iterator<Item = String> {
         let recent =
             self.functions.iter().filter(move |it| now_ms.abs_diff(it.troubled_ms) < WARNING_MS);
-        recent.filter_map(|Function { kind, name, failures_in_row, given_up, .. }| {
+        let counted = recent.filter_map(|Function { kind, name, failures_in_row, given_up, .. }| {
             let newest = self.failures.iter().find(|it| (it.kind, &it.name) == (*kind, name));
             let error = newest.map(|it| format!(": {}", it.error)).unwrap_or_default();
             if *given_up > 0 {
@@ -220,7 +236,23 @@ impl Functions {
             (*failures_in_row >= BROKEN_AFTER).then(|| {
                 format!("the {} {name} has failed {failures_in_row} times, with no success in between{error}", kind.word())
             })
-        })
+        });
+
+        let is_counted = move |name: &String| {
+            let is_recent = |it: &Function| now_ms.abs_diff(it.troubled_ms) < WARNING_MS;
+            self.functions.iter().any(|it| it.name == *name && it.given_up > 0 && is_recent(it))
+        };
+        let remembered = self
+            .given_up
+            .iter()
+            .filter(move |it| now_ms.abs_diff(it.at_ms) < WARNING_MS && !is_counted(&it.name))
+            .map(|GivenUp { name, error, .. }| {
+                format!("effects {name} were given up after their last try, and `outrigger effects` lists them: {error}")
+            });
+        let paused = self.paused_versions.iter().map(|version| {
+            format!("the work of version {version} is paused. To go on: outrigger resume --version {version}")
+        });
+        paused.chain(counted).chain(remembered)
     }
 
     /// Adds the calls of another node. The queues stay, because all nodes have the same.
@@ -274,7 +306,11 @@ mod tests {
             queue: Some(Queue { waiting: 3, ..Queue::default() }),
             ..Function::default()
         };
-        Functions { functions: vec![function], failures: vec![failure(name, max_us, "E: x")] }
+        Functions {
+            functions: vec![function],
+            failures: vec![failure(name, max_us, "E: x")],
+            ..Functions::default()
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! What only Outrigger's own crates need. Any release can change it.
 
 pub mod brakes;
+pub mod deeds;
 pub mod edits;
 pub mod functions;
 pub mod later_effects;
@@ -44,6 +45,8 @@ pub const WORKFLOWS_LEVEL: Level = 12;
 
 /// From this level on, a program with tables can name an edition, can be paused and rolled back, and has keys for effects. It also corrects rules.
 pub const EDITIONS_LEVEL: Level = 13;
+/// From this level on, the tables know which version has begun each timer, effect and workflow.
+pub const ORIGINS_LEVEL: Level = 14;
 
 /// From this level on, ordinary arithmetic on amounts is exact.
 pub const AMOUNTS_LEVEL: Level = 14;
@@ -80,4 +83,13 @@ pub fn this_user() -> String {
     let name = names.into_iter().flatten().find(|name| !name.is_empty());
     let name = name.unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw()));
     format!("{name} on {}", rustix::system::uname().nodename().to_string_lossy())
+}
+
+/// Returns the beginning of a text for a person's table. It never ends within a number, because `900…` reads like 900.
+pub fn shortened(text: &str, most_chars: usize) -> String {
+    let Some((end, next)) = text.char_indices().nth(most_chars) else { return text.to_owned() };
+    let is_of_number = |letter: char| letter.is_ascii_digit() || letter == '.';
+    let start =
+        if is_of_number(next) { text[..end].trim_end_matches(is_of_number) } else { &text[..end] };
+    format!("{start}…")
 }

@@ -92,6 +92,26 @@ pub struct Batch {
     /// Whether the version has come by a rollback, so that no proof may refuse it.
     #[prost(bool, tag = 6)]
     pub is_rolled_back: bool,
+    /// All pauses, which prove that the effects that were queued since have not been tried.
+    #[prost(message, repeated, tag = 7)]
+    pub pauses: Vec<PausedSince>,
+    /// Whether effects are held after a restore.
+    #[prost(bool, tag = 8)]
+    pub holds_effects: bool,
+    /// For a dry run of one entry: whether the answer has its [deeds](super::deeds).
+    #[prost(bool, tag = 9)]
+    pub wants_deeds: bool,
+}
+
+/// A pause that the log has.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct PausedSince {
+    /// `None` stands for all effects.
+    #[prost(string, optional, tag = 1)]
+    pub function: Option<String>,
+    /// By the cluster's time.
+    #[prost(uint64, tag = 2)]
+    pub since_ms: u64,
 }
 
 /// What has become of the first entries of a [`Batch`].
@@ -106,6 +126,9 @@ pub struct Ran {
     /// Why the next entry has no result.
     #[prost(message, optional, tag = 3)]
     pub setback: Option<Setback>,
+    /// As JSON, if the batch wants them. No log has them.
+    #[prost(string, optional, tag = 15)]
+    pub deeds: Option<String>,
 }
 
 /// The result of one entry, and all that it has written.

@@ -27,12 +27,17 @@ pub struct Queues {
     pub paces: BTreeMap<String, Pace>,
     /// Effects that their workflow no longer wants, and that do not run. Each has its outcome.
     pub withdrawn: Vec<(Position, Attempt)>,
+    /// Counts how often an operator has dropped, held or released effects in the tables. `raft` then lists them anew.
+    /// It follows the other fields, because an earlier release sends only those.
+    #[serde(skip)]
+    pub edits: u64,
 }
 
 impl Queues {
     /// Returns the answer to a review.
     pub fn into_result(self, report: Report) -> CommandResult {
-        let bytes = postcard::to_stdvec(&(report, self)).expect("memory can be written");
+        let bytes =
+            postcard::to_stdvec(&(report, &self, self.edits)).expect("memory can be written");
         CommandResult::Done(bytes.into())
     }
 
@@ -40,7 +45,11 @@ impl Queues {
     pub fn with_report(result: &CommandResult) -> Option<(Report, Option<Self>)> {
         let CommandResult::Done(bytes) = result else { return None };
         let (report, rest) = postcard::take_from_bytes(bytes).ok()?;
-        Some((report, postcard::from_bytes(rest).ok()))
+        let queues = postcard::take_from_bytes::<Self>(rest).ok().map(|(queues, rest)| Self {
+            edits: postcard::from_bytes(rest).unwrap_or_default(),
+            ..queues
+        });
+        Some((report, queues))
     }
 }
 
@@ -52,7 +61,7 @@ mod tests {
     fn earlier_releases_read_the_report_and_send_no_queues() {
         let report = Report { applied_index: 7, ..Report::default() };
         let paces = [("mail".to_owned(), Pace { at_once: 2, interval_us: 3 })].into();
-        let queues = Queues { paces, withdrawn: vec![(Position(4, 5), Attempt::Gone)] };
+        let queues = Queues { paces, withdrawn: vec![(Position(4, 5), Attempt::Gone)], edits: 6 };
         let result = queues.clone().into_result(report.clone());
         assert_eq!(Report::of(&result).as_ref(), Some(&report));
         assert_eq!(Queues::with_report(&result), Some((report.clone(), Some(queues))));

@@ -150,11 +150,18 @@ pub struct Work {
     /// before the log had it.
     #[prost(string, optional, tag = 7)]
     pub error: Option<String>,
+    /// The id of the workflow, if that has failed, and no timer.
+    #[prost(string, optional, tag = 8)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<String>,
 }
 
 impl Work {
     /// Names it for operators: `the timer 7-0 "expire 12"`.
     pub fn name(&self) -> String {
+        if let Some(workflow) = &self.workflow {
+            return format!("the workflow {workflow}");
+        }
         match (&self.command, &self.effect) {
             (Some(command), _) => format!("the timer {} \"{command}\"", self.id),
             (None, Some(name)) => format!("the outcome of the effect {} ({name})", self.id),
@@ -177,7 +184,8 @@ mod tests {
     fn recorded_listing_stays_and_later_fields_are_ignored() {
         let text = |it: &str| Some(it.to_owned());
         let (id, command, effect, error) = ("i".to_owned(), text("c"), text("n"), text("e"));
-        let work = Work { id, command, effect, index: 4, time_ms: 5, attempts: 6, error };
+        let work =
+            Work { id, command, effect, index: 4, time_ms: 5, attempts: 6, error, workflow: None };
         let listing = Listing {
             plans: Vec::new(),
             applied_index: 1,

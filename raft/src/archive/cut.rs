@@ -72,7 +72,7 @@ impl Cut {
         let mut payloads: Vec<_> = self.waiting.into_iter().map(quarantine).collect();
         if self.log.sessions.runs_once(self.moment.next()) {
             let seen = Index(self.moment.0 + payloads.len() as u64);
-            let ran = Ran { last_index: self.moment.0, runs: self.runs, setback: None };
+            let ran = Ran { last_index: self.moment.0, runs: self.runs, ..Ran::default() };
             payloads.extend(ResultPart::payloads(seen, ran));
         }
         payloads

@@ -46,7 +46,7 @@ struct Runs {
 
 impl ResultPart {
     /// Returns the payloads of the entries for a result. They have no time.
-    pub(crate) fn payloads(seen: Index, Ran { last_index, runs, setback }: Ran) -> Vec<Bytes> {
+    pub(crate) fn payloads(seen: Index, Ran { last_index, runs, setback, .. }: Ran) -> Vec<Bytes> {
         let last = if runs.is_empty() && setback.is_some() { 0 } else { last_index };
         let (mut rest, mut payloads) =
             (Bytes::from(Runs { all: runs }.encode_to_vec()), Vec::new());

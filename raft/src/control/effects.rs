@@ -138,6 +138,21 @@ impl Effects {
         self.unlisted = Position::default();
     }
 
+    pub(super) fn has_idle(&self) -> bool {
+        self.queues.values().any(|queue| !queue.idle.is_empty())
+    }
+
+    /// The next listing brings those back that still wait.
+    pub(super) fn forget_idle(&mut self) {
+        let idle = self.queues.values().flat_map(|queue| &queue.idle);
+        for position in idle.map(|(_, position)| *position).collect::<Vec<_>>() {
+            self.remove(position);
+        }
+        self.left_out.clear();
+        self.sought.clear();
+        self.forget_list();
+    }
+
     pub(super) fn remove(&mut self, position: Position) {
         let has_run = self.running.remove(&position).is_some();
         if let Some(Tracked { summary, due_ms, .. }) = self.waiting.remove(&position)
@@ -178,7 +193,7 @@ impl Effects {
         self.ended.contains_key(&position) || self.written.contains_key(&position)
     }
 
-    pub(super) fn note_queues(&mut self, Queues { paces, withdrawn }: Queues, now_ms: u64) {
+    pub(super) fn note_queues(&mut self, Queues { paces, withdrawn, .. }: Queues, now_ms: u64) {
         self.next_start_us
             .retain(|name, at_us| paces.contains_key(name) && *at_us + CATCH_UP_US > now_ms * 1000);
         self.paces = Some(paces);

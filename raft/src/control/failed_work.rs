@@ -65,7 +65,9 @@ impl FailedWork {
                 more => format!(", with {more} more"),
             };
             let (name, error) = (oldest.name(), oldest.error_text());
-            Some(format!("{name} has failed and is kept{more}: {error}. See `outrigger timers`"))
+            let list =
+                if oldest.workflow.is_some() { "workflows --state failed" } else { "timers" };
+            Some(format!("{name} has failed and is kept{more}: {error}. See `outrigger {list}`"))
         });
         let unlisted = |why| format!("the program does not list its timers: {why}");
         kept.into_iter().chain(self.problem.as_ref().map(unlisted))

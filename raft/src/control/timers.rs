@@ -47,6 +47,9 @@ pub(crate) struct Timers {
     list_from: Position,
     /// Whether there may be later ones.
     is_list_stale: bool,
+    /// The last [`Queues::edits`], and the one that the known effects reflect.
+    edits: u64,
+    listed_edits: u64,
     /// Whether the last review has asked for them.
     is_listing: bool,
     /// Why the last listing has failed, and when.
@@ -184,6 +187,7 @@ impl Timers {
     /// Takes what tables have said beside their report, and whether one of their attempts has ended.
     pub(crate) fn note_tables(&mut self, queues: Option<Queues>, has_ends: bool, now_ms: u64) {
         if let Some(queues) = queues {
+            self.edits = queues.edits;
             self.effects.note_queues(queues, now_ms);
         }
         self.may_have_ends |= has_ends;
@@ -250,7 +254,15 @@ impl Timers {
             self.effects.forget_list();
             self.effects.retry(None, now_ms);
         }
-        let is_told = |(index, agenda): &(Index, Agenda)| *index >= asked.1 && agenda.effects == 0;
+        if std::mem::replace(&mut self.listed_edits, self.edits) != self.edits {
+            self.list_from = Position::default();
+            self.is_list_stale = true;
+            self.effects.forget_idle();
+        }
+        // Effects that are tracked without waiting were dropped, which only a review tells.
+        let is_told = |(index, agenda): &(Index, Agenda)| {
+            *index >= asked.1 && agenda.effects == 0 && !self.effects.has_idle()
+        };
         let has_news =
             is_rebuilt || before != Some(asked) && !self.agenda.as_ref().is_some_and(is_told);
         self.is_list_stale |= has_news;

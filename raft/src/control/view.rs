@@ -11,7 +11,7 @@ use super::reports::{Reports, Said};
 use crate::consensus::{NodeId, Raft, RoleName, Status, Term};
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
-use crate::session::{Sessions, fence};
+use crate::session::Sessions;
 
 /// A warning about something that is over stays for this long.
 pub(super) const HOUR_MS: u64 = 3_600_000;
@@ -72,7 +72,7 @@ impl View<'_> {
     }
 
     pub(super) fn lineage(&self) -> &Lineage {
-        fence::lineage(self.sessions)
+        self.sessions.table().lineage()
     }
 
     /// Whether a restore has replaced this cluster.

@@ -30,7 +30,7 @@ use super::{RunError, StorageOptions, Stored};
 use crate::archive;
 use crate::consensus::{Index, LogId, Membership, SnapshotMeta};
 use crate::membership::identity::{DataDir, IdentityError};
-use crate::session::{SessionTable, Sessions, fence};
+use crate::session::{SessionTable, Sessions};
 use crate::settings::Config;
 use crate::snapshots::storage::{SnapshotReader, Store};
 use crate::wal::{Disk, Wal};
@@ -168,8 +168,7 @@ impl Whole {
         sessions.advance(index);
         sessions.compacted(index);
         // The old cluster may have performed them, or may still run.
-        sessions.hold_effects();
-        fence::lift(&mut sessions);
+        sessions.begin_after_load();
         let last = LogId::new(end.term, index);
         let meta = SnapshotMeta { last, membership, membership_index: index };
         store.copy_state(state, &meta, cluster, &sessions.session_table().encode())?;

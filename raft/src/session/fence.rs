@@ -6,25 +6,40 @@ use protocol::client::SubmitError;
 use protocol::internal::edits::Edit;
 use protocol::internal::lineage::Lineage;
 
-use super::{Sessions, is_new_command};
+use super::SessionTable;
 use crate::command::{Command, Kind};
 
-pub(crate) fn lineage(sessions: &Sessions) -> &Arc<Lineage> {
-    &sessions.table.lineage
-}
+impl SessionTable {
+    pub(crate) fn lineage(&self) -> &Arc<Lineage> {
+        &self.lineage
+    }
 
-/// Returns the answer to a write behind the fence. The retry of an earlier command still gets the answer that it has had.
-pub(crate) fn refusal(sessions: &Sessions, command: &Command) -> Option<SubmitError> {
-    let fence = sessions.table.lineage.fence.as_ref()?;
-    let is_edit = command.kind == Kind::Event && !Edit::passes_fence(&command.body);
-    (is_edit || is_new_command(sessions, command)).then(|| fence.refusal())
-}
+    /// Whether this command is applied if it is the entry after the last one of the table.
+    pub(crate) fn would_apply(&self, command: &Command) -> bool {
+        self.lineage.fence.is_none() && self.is_new_command(command)
+    }
 
-/// For a cluster that begins with this table. The notes were for the old one.
-pub(crate) fn lift(sessions: &mut Sessions) {
-    let lineage = Arc::make_mut(&mut sessions.table.lineage);
-    lineage.fence = None;
-    lineage.overruled.clear();
+    /// Whether this is a command that its session has not had, and would take.
+    fn is_new_command(&self, command: &Command) -> bool {
+        let session = self.open.get(&command.session);
+        let fits =
+            command.session == 0 || session.is_some_and(|it| it.would_apply(command, self.time_ms));
+        command.kind == Kind::Apply && fits
+    }
+
+    /// Returns the answer to a write behind the fence. The retry of an earlier command still gets the answer that it has had.
+    pub(crate) fn refusal_of_fence(&self, command: &Command) -> Option<SubmitError> {
+        let fence = self.lineage.fence.as_ref()?;
+        let is_edit = command.kind == Kind::Event && !Edit::passes_fence(&command.body);
+        (is_edit || self.is_new_command(command)).then(|| fence.refusal())
+    }
+
+    /// The notes were for the old cluster.
+    pub(super) fn lift_fence(&mut self) {
+        let lineage = Arc::make_mut(&mut self.lineage);
+        lineage.fence = None;
+        lineage.overruled.clear();
+    }
 }
 
 #[cfg(test)]
@@ -35,7 +50,7 @@ mod tests {
     use super::*;
     use crate::command::Tagged;
     use crate::consensus::Index;
-    use crate::session::{SessionTable, Verdict};
+    use crate::session::{Sessions, Verdict};
 
     fn command(kind: Kind, session: u64, sequence: u64) -> Command {
         Command { kind, time_ms: 1, session, sequence, acked_below: 0, body: Bytes::new() }
@@ -63,7 +78,7 @@ mod tests {
             );
         }
 
-        lift(&mut sessions);
+        sessions.begin_after_load();
         assert_eq!(sessions.fold(Index(8), &command(Kind::Apply, 1, 1)), Verdict::Apply);
     }
 }

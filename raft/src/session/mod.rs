@@ -20,7 +20,7 @@
 //!
 //! Snapshots contain the table as a [`SessionTable`].
 
-pub(crate) mod fence;
+mod fence;
 mod proofs;
 mod resolution;
 mod results;
@@ -265,8 +265,15 @@ impl Sessions {
         self.table.holds_effects
     }
 
-    /// Holds all effects until an entry resumes them, if there can be any.
-    pub(crate) fn hold_effects(&mut self) {
+    pub(crate) fn table(&self) -> &SessionTable {
+        &self.table
+    }
+
+    /// For a cluster that begins with this table. It holds all effects until an entry resumes them, if there can be any.
+    pub(crate) fn begin_after_load(&mut self) {
+        self.table.lift_fence();
+        // Otherwise its first `rollback` would count as the repetition of one in the old cluster.
+        self.table.resolution.iter_mut().for_each(|it| it.brakes.is_rolled_back = false);
         self.table.holds_effects = Capabilities::of_type(&self.table.machine).has_user_code();
     }
 
@@ -365,7 +372,7 @@ impl Sessions {
                 self.table.holds_effects = false;
                 Verdict::Noted
             }
-            Kind::Apply if let Some(refusal) = fence::refusal(self, command) => {
+            Kind::Apply if let Some(refusal) = self.table.refusal_of_fence(command) => {
                 Verdict::Refused(refusal)
             }
             Kind::Apply if command.session == 0 => Verdict::Apply,
@@ -619,18 +626,6 @@ impl Sessions {
         }
         verdict
     }
-}
-
-/// Whether this command gets [`Verdict::Apply`] if it is the entry after the last one of the table.
-pub(crate) fn would_apply(sessions: &Sessions, command: &Command) -> bool {
-    sessions.table.lineage.fence.is_none() && is_new_command(sessions, command)
-}
-
-/// Whether this is a command that its session has not had, and would take.
-fn is_new_command(sessions: &Sessions, command: &Command) -> bool {
-    let (table, session) = (&sessions.table, command.session);
-    let fits = |it: &Arc<Session>| it.would_apply(command, table.time_ms);
-    command.kind == Kind::Apply && (session == 0 || table.open.get(&session).is_some_and(fits))
 }
 
 /// Outcome for the callers of a quarantined entry.

@@ -448,7 +448,7 @@ proptest! {
         let mut sessions = Sessions::default();
         for (index, Step { command, .. }) in (1..).zip(log) {
             let command = at(command.time_ms / 8 + index * 4, command);
-            let foreseen = would_apply(&sessions, &command);
+            let foreseen = sessions.table().would_apply(&command);
             prop_assert_eq!(foreseen, sessions.fold(Index(index), &command) == Verdict::Apply);
         }
     }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, TryRecvError};
 
 use protocol::internal::queues::{Pace, Queues};
+use protocol::internal::shortened;
 use protocol::machine::AccessError;
 use protocol::machine::agenda::{
     Attempt, Effect, MAX_EFFECT_BYTES, MAX_LISTED_EFFECTS, MAX_RUNNING_EFFECTS, Position, Report,
@@ -99,7 +100,10 @@ pub(crate) fn tables_of<M: Machine, T>(host: &mut Host<M, T>) -> Option<&mut dyn
 
 /// Returns what tables say beside the report of the last review.
 pub(crate) fn queues<M: Machine, T>(host: &mut Host<M, T>) -> Option<Queues> {
-    let (withdrawn, attempts) = (tables_of(host)?.withdrawn(), &host.attempts);
+    let tables = tables_of(host)?;
+    let withdrawn = tables.withdrawn();
+    let edits = tables.effect_edits();
+    let attempts = &host.attempts;
     let outcome = |position| match attempts.end_of(position)? {
         Attempt::Failed(_) => Some((position, Attempt::GivenUp(WITHDRAWN.to_owned()))),
         ended @ (Attempt::Done(_) | Attempt::GivenUp(_) | Attempt::Gone) => Some((position, ended)),
@@ -107,7 +111,7 @@ pub(crate) fn queues<M: Machine, T>(host: &mut Host<M, T>) -> Option<Queues> {
     // They are few, because a result can be long, and all must fit into one answer.
     let withdrawn =
         fitting(withdrawn.into_iter().filter_map(outcome)).take(MAX_RUNNING_EFFECTS).collect();
-    Some(Queues { paces: attempts.paces.clone(), withdrawn })
+    Some(Queues { paces: attempts.paces.clone(), withdrawn, edits })
 }
 
 impl<M: Machine, T> Host<M, T> {
@@ -217,8 +221,7 @@ enum Unlisted {
 }
 
 fn summary(Effect { id, name, time_ms, data }: &Effect) -> Summary {
-    let mut shown: String = one_line(data.get()).chars().take(SHOWN_CHARS).collect();
-    shown.extend((shown.len() < data.get().len()).then_some('…'));
+    let shown = shortened(&one_line(data.get()), SHOWN_CHARS);
     Summary { id: id.clone(), name: one_line(name), time_ms: *time_ms, data: shown }
 }
 

@@ -17,6 +17,7 @@ use protocol::machine::inspection::WorkKind;
 use protocol::machine::versions::Version;
 
 use super::error::ProgramError;
+use super::error::without_output;
 use super::instance::{Instance, Open};
 use super::job::{Ended, Job, Reach};
 use super::launcher::Launcher;
@@ -200,7 +201,7 @@ fn attempt<L: Launcher>(
             // Kills the process.
             let failure = MachineError::Program(format!("in an effect: {error}"));
             lock::end_descendants(&lock, || drop(program.recover(failure)));
-            Ended::failed(reach, error.to_string())
+            Ended::failed(reach, without_output(&error.to_string()))
         }
     })
 }

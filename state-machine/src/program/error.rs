@@ -5,6 +5,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use protocol::machine::failure;
+use protocol::machine::failure::ENDED;
 use thiserror::Error;
 
 use crate::machine::MachineError;
@@ -133,6 +134,12 @@ fn hint(op: &str) -> &'static str {
         }
         _ => "",
     }
+}
+
+/// Cuts a process's last output off the reason for its end. That can be of another customer's call, so only the node's log has it.
+pub(crate) fn without_output(reason: &str) -> &str {
+    let end = reason.find(ENDED).and_then(|start| Some(start + reason[start..].find("): ")?));
+    end.map_or(reason, |end| &reason[..=end])
 }
 
 fn after(status: ExitStatus, last_error: &str) -> String {

@@ -8,13 +8,13 @@ use std::time::Duration;
 use protocol::internal::orders::{Batch, Ran, Repeated, Repetition, Setback};
 use protocol::internal::queues::Pace;
 use protocol::large_file;
-use protocol::machine::failure::ENDED;
 use protocol::machine::versions::Version;
 use tokio::sync::watch;
 
 use super::WithTables;
 use crate::files::DAMAGED;
 use crate::machine::{Entry, MachineError, Position};
+use crate::program::error::without_output;
 use crate::program::{Launcher, not_running};
 use crate::runs_once::{Observed, RunsOnce};
 use crate::tables;
@@ -26,18 +26,24 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
             return Err(not_running());
         }
         tables.paused.clone_from(&batch.paused);
+        tables.pauses.clone_from(&batch.pauses);
+        tables.holds_effects = batch.holds_effects;
         tables.proofs.is_rolled_back = batch.is_rolled_back;
         let (given_up, budget) = (&batch.given_up, Duration::from_millis(batch.budget_ms));
         let (began, free_bytes) = (program.now(), tables.free_bytes());
         let elapsed = || program.now().saturating_duration_since(began);
-        let terms =
-            tables::Terms { rules: program, given_up, budget, free_bytes, elapsed: &elapsed };
+        let terms = tables::Terms {
+            rules: program,
+            given_up,
+            budget,
+            free_bytes,
+            elapsed: &elapsed,
+            wants_deeds: batch.wants_deeds,
+        };
         let (mut ran, broken) = tables.run_once(terms, entries)?;
         if let Some(Setback { reason, .. }) = ran.setback.as_mut().filter(|_| self.setup.is_node())
-            && let Some(end) = reason.find("): ").filter(|_| reason.starts_with(ENDED))
         {
-            // The program's last output follows. It may be of another client's command, so it stays out of the log.
-            reason.truncate(end + 1);
+            reason.truncate(without_output(reason).len());
         }
         if let Some(reason) = broken {
             // The log decides whether the run is to blame, so the next process need not wait.
@@ -78,6 +84,10 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
             self.tries.stop(*at);
         }
         withdrawn
+    }
+
+    fn effect_edits(&self) -> u64 {
+        self.tables.effect_edits
     }
 
     fn interrupt_effects(&self) {

@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 
 use crate::machine::{Attachment, Bytes, CommandResult, MachineError};
 use crate::mutex::locked;
+use crate::program::error::without_output;
 use crate::program::lock::{self, LOCK_FILE};
 use crate::program::processes::spawn;
 use crate::program::{Instance, Launcher, Open};
@@ -114,7 +115,9 @@ fn work<L: Launcher>(shared: &Shared, number: usize, directory: &Path, open: &Op
             let answer = answer(&mut process, &job, directory, open);
             // Before the answer: the next query of its client must not start another process.
             queue = locked(&shared.queue);
-            drop(job.reply.send(answer.unwrap_or_else(|error| unavailable(error.to_string()))));
+            drop(job.reply.send(answer.unwrap_or_else(|error| {
+                unavailable(without_output(&error.to_string()).to_owned())
+            })));
             continue;
         }
         queue.idle.insert(number);

@@ -64,6 +64,7 @@ struct Ending {
     /// For the numbers of its function.
     database: Weak<Database>,
     name: String,
+    at: Position,
     began: Instant,
 }
 
@@ -130,7 +131,7 @@ impl Ending {
         if let Some(database) =
             self.database.upgrade().filter(|_| is_over && matches!(attempt, Attempt::Failed(_)))
         {
-            database.numbers.note_given_up(&self.name);
+            database.numbers.note_given_up(&self.name, self.at);
         }
         drop(self.end.send(match attempt {
             Attempt::Failed(error) if is_over => Attempt::GivenUp(error),
@@ -184,6 +185,7 @@ impl Tries {
             ends: self.ends.clone(),
             database: Arc::downgrade(tables.database()),
             name: effect.name.clone(),
+            at,
             began: Instant::now(),
         };
         if ending.terms.is_withdrawn {

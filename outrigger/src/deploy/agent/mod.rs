@@ -3,11 +3,12 @@
 //! | module | content |
 //! |---|---|
 //! | [`trees`], [`libraries`] | the directories in `/opt/outrigger` |
-//! | [`interpreter`] | whether the libraries still fit the host; the node itself runs this check |
+//! | [`interpreter`], [`host_watch`] | whether the libraries still fit the host; the node itself runs this check |
 //! | [`service`] | the files of the setup, and systemd |
 //! | [`node`] | asks the running node, and offers it a release |
 //! | [`probes`] | whether the host can run a node: programs, room, ports and bucket |
 
+mod host_watch;
 mod interpreter;
 mod libraries;
 mod node;
@@ -28,7 +29,7 @@ use rustix::fs::Mode;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 
-pub(crate) use self::interpreter::watch_interpreter;
+pub(crate) use self::host_watch::watch_interpreter;
 use super::messages::{ANSWER_PREFIX, Facts, Failure, Request, SILENCE};
 use super::setup::UNWATCHED;
 use crate::backups::succession;
@@ -114,8 +115,8 @@ impl Agent {
             Request::Lineage => return Ok(json!(node::lineage())),
             Request::NoteCommit { version, commit } => node::note_commit(version, commit)?,
             Request::Begin(tree) => return Ok(json!(self.incoming.begin(tree)?)),
-            Request::Try { release, is_forced, limit } => {
-                return Ok(json!(node::try_release(&self.unfinished, &release, is_forced, limit)?));
+            Request::Try { release, strictness } => {
+                return Ok(json!(node::try_release(&self.unfinished, &release, strictness)?));
             }
             Request::Switch { release, version, waits } => {
                 return Ok(json!(node::switch(&release, version, waits)?));

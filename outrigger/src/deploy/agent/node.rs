@@ -151,8 +151,7 @@ pub(super) fn await_ready() -> Result<()> {
 pub(super) fn try_release(
     unfinished: &Mutex<Unfinished>,
     release: &str,
-    is_forced: bool,
-    limit: Option<Duration>,
+    strictness: deployed::Strictness,
 ) -> Result<Version> {
     let (node, earlier) = (
         find()?,
@@ -164,7 +163,7 @@ pub(super) fn try_release(
         trees::point_at(path)
     };
     point_at(&trees::path_of(release), Some(earlier.clone()))?;
-    let tried = runtime()?.block_on(deployed::try_files(&node, is_forced, limit));
+    let tried = runtime()?.block_on(deployed::try_files(&node, strictness));
     point_at(&earlier, None).and(tried)
 }
 

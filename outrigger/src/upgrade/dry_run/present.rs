@@ -54,6 +54,7 @@ impl Present<'_> {
         pair.last.index = pair.last.index.next();
 
         self.compare(&pair, commands).await;
+        self.compare_schedules(&pair).await;
         if let Some(first) = first_entry {
             self.findings.comparison.first = first;
         }
@@ -112,6 +113,14 @@ impl Present<'_> {
         }
     }
 
+    async fn compare_schedules(&mut self, pair: &Pair) {
+        let entry = Entry::with_event(&Event::default(), pair.time_ms.max(1));
+        let index = pair.last.index.0 + 1;
+        let subject =
+            Subject { logged_at: index, index, entry: &entry, caller: None, level: pair.level };
+        self.findings.compare_schedules(&pair.trials, &subject).await;
+    }
+
     /// Returns the timers and effects at which only the new version fails.
     async fn try_waiting_work(&self, pair: &Pair, is_old_able: bool) -> Vec<String> {
         if self.findings.comparison.failure.is_some() || !is_old_able {
@@ -137,14 +146,21 @@ impl Present<'_> {
         unfit: &[Unfit],
         broken_work: &[String],
     ) -> Result<(), Objection> {
-        let is_strict = !self.terms.is_of_author && new.has_edition().await;
-        if let Some(objection) = self.findings.comparison.objection() {
+        let Findings { comparison, deeds, .. } = &self.findings;
+        if let Some(objection) = comparison.objection() {
+            return Err(objection);
+        } else if self.terms.is_of_author {
+            return Ok(());
+        }
+
+        if let Some(effects) = deeds.rekeyed() {
+            return Err(Objection::OtherKey(effects));
+        } else if let Some(objection) = self.findings.breaks(unfit, broken_work)
+            && new.has_edition().await
+        {
             return Err(objection);
         }
-        match self.findings.breaks(unfit, broken_work) {
-            Some(objection) if is_strict => Err(objection),
-            Some(_) | None => Ok(()),
-        }
+        self.terms.admit(comparison.differences.different > 0 || deeds.has_difference())
     }
 }
 

@@ -73,10 +73,18 @@ impl Repair<'_> {
                 json!(lineage::note_look(&server.shared, note).await?)
             }
             Request::Overrule { note, user } => {
-                json!(lineage::overrule(server, self.due, &note, &self.named(&user)).await?)
+                json!(
+                    lineage::Writing { server, due: self.due }
+                        .overrule(&note, &self.named(&user))
+                        .await?
+                )
             }
             Request::NoteCommit { version, commit } => {
-                json!(lineage::note_commit(server, self.due, version, &commit).await?)
+                json!(
+                    lineage::Writing { server, due: self.due }
+                        .note_commit(version, &commit)
+                        .await?
+                )
             }
             Request::NoteHost { warning } => {
                 server.shared.reports.host_warning.send_replace(warning.as_deref().map(one_line));

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use protocol::client::WatchError;
 use protocol::client::access::{MAX_AUTHORITIES, MAX_AUTHORITY_BYTES, MAX_GRANTS, MAX_REVOKED};
 use protocol::client::operation::OperationError;
-use protocol::internal::EDITIONS_LEVEL;
 use protocol::internal::brakes::MAX_PAUSED;
 use protocol::level::{self, Level};
 use protocol::machine::versions::Version;
@@ -114,7 +113,7 @@ pub(crate) enum Unbraked {
     #[error("{0}. `outrigger status` shows what is paused")]
     Undecided(String),
     #[error(
-        "the cluster knows no earlier version. If `outrigger log` shows one from before level {EDITIONS_LEVEL}, name it with --to and --force"
+        "the cluster knows no earlier version. If `outrigger log` shows one from before release 0.1.21, name it with --to and --force"
     )]
     NoEarlier,
     #[error(

@@ -48,7 +48,7 @@ pub(crate) async fn functions_of_all(server: &ClientServer) -> Option<Value> {
             None => silent.push(info.name.clone()),
         }
     }
-    let Functions { functions, failures } = for_client(server, all);
+    let Functions { functions, failures, .. } = for_client(server, all);
     Some(json!({
         "now_ms": protocol::wall_clock_ms(),
         "limited": limits_of(server).is_some(),
@@ -117,6 +117,7 @@ fn for_client(server: &ClientServer, mut all: Functions) -> Functions {
     }
     if server.check_unlimited("").is_err() {
         all.failures.clear();
+        all.given_up.clear();
         all.functions.iter_mut().for_each(|it| it.slow = None);
     }
     all

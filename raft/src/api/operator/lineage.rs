@@ -36,49 +36,55 @@ pub(super) async fn note_look(
     known(node).await
 }
 
-/// Returns whether this note has stopped the cluster.
-pub(super) async fn overrule(
-    server: &ClientServer,
-    due: Instant,
-    note: &str,
-    user: &str,
-) -> Result<bool, CallError> {
-    let lineage = known(&server.shared).await?;
-    match &lineage.fence {
-        None => Ok(false),
-        Some(fence) if fence.id == note => {
-            let change = Change::Overrule { note: fence.id.clone(), user: safe(user) };
-            tracing::warn!(client = server.who(), "{change}");
-            write(server, due, change).await.map(|()| true)
-        }
-        Some(fence) => {
-            Err(CallError::Refused(format!("another note stops this cluster. {}", fence.reason())))
-        }
-    }
+/// A call that writes an entry.
+#[derive(Clone, Copy)]
+pub(super) struct Writing<'a> {
+    pub(super) server: &'a ClientServer,
+    pub(super) due: Instant,
 }
 
-pub(super) async fn note_commit(
-    server: &ClientServer,
-    due: Instant,
-    version: Version,
-    commit: &Commit,
-) -> Result<(), CallError> {
-    let commit = Commit { id: safe(&commit.id), author: safe(&commit.author), ..*commit };
-    if known(&server.shared).await?.commit_of(version) == Some(&commit) {
-        return Ok(());
+impl Writing<'_> {
+    /// Returns whether this note has stopped the cluster.
+    pub(super) async fn overrule(self, note: &str, user: &str) -> Result<bool, CallError> {
+        let server = self.server;
+        let lineage = known(&server.shared).await?;
+        match &lineage.fence {
+            None => Ok(false),
+            Some(fence) if fence.id == note => {
+                let change = Change::Overrule { note: fence.id.clone(), user: safe(user) };
+                tracing::warn!(client = server.who(), "{change}");
+                self.write(change).await.map(|()| true)
+            }
+            Some(fence) => Err(CallError::Refused(format!(
+                "another note stops this cluster. {}",
+                fence.reason()
+            ))),
+        }
     }
-    write(server, due, Change::Commit(version, commit)).await
-}
 
-async fn write(server: &ClientServer, due: Instant, change: Change) -> Result<(), CallError> {
-    server.wait_for_level(due, |level| level >= LEVEL).await;
-    let cluster = server.shared.commits.borrow().level;
-    if cluster < LEVEL {
-        return Err(CallError::Refused(level::lacking(LEVEL, cluster)));
+    pub(super) async fn note_commit(
+        self,
+        version: Version,
+        commit: &Commit,
+    ) -> Result<(), CallError> {
+        let commit = Commit { id: safe(&commit.id), author: safe(&commit.author), ..*commit };
+        if known(&self.server.shared).await?.commit_of(version) == Some(&commit) {
+            return Ok(());
+        }
+        self.write(Change::Commit(version, commit)).await
     }
 
-    let operator = OperatorServer::new(server.clone());
-    let written = Box::pin(operator.record(due, Tagged::Lineage(change))).await;
-    written.map_err(|error| OperationError::Unknown { reason: error.to_string() })?;
-    Ok(())
+    async fn write(self, change: Change) -> Result<(), CallError> {
+        let Self { server, due } = self;
+        server.wait_for_level(due, |level| level >= LEVEL).await;
+        let cluster = server.shared.commits.borrow().level;
+        if cluster < LEVEL {
+            return Err(CallError::Refused(level::lacking(LEVEL, cluster)));
+        }
+
+        let operator = OperatorServer::new(server.clone());
+        let written = Box::pin(operator.record(due, Tagged::Lineage(change))).await;
+        written.map_err(|error| OperationError::Unknown { reason: error.to_string() })?;
+        Ok(())
+    }
 }

@@ -234,6 +234,10 @@ impl OperatorServer {
             }
             (EffectsRequest::Resume, _) if answer.status.is_held => {
                 self.server.write_entry(due, Kind::Resume, Bytes::new()).await?;
+                if super::data::check(&self.shared, protocol::internal::ORIGINS_LEVEL).is_ok() {
+                    // At their next entry, the tables give the effects the time of the hold back.
+                    self.server.write_entry(due, Kind::Event, Event::default().encode()).await?;
+                }
                 tracing::info!(
                     waiting = answer.status.waiting,
                     "an operator has resumed the effects"

@@ -111,7 +111,7 @@ impl OperatorServer {
             checks.insert(0, Check::needed("level", condition.halt.clone()));
         }
         let is_ready_without_quota = checks.iter().all(|it| !it.is_needed || it.failure.is_none());
-        if let Some(fence) = &lineage::known(&self.shared).await.ok()?.fence {
+        if let Some(fence) = &lineage::known(&self.shared).await.unwrap_or_default().fence {
             checks.push(Check::needed("fence", Some(fence.reason())));
         }
         if let Some(reason) = &condition.no_room {

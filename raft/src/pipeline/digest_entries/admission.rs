@@ -12,7 +12,7 @@ use crate::consensus::{NodeId, Proposal, ProposalId, RoleName};
 use crate::control::OwnEntry;
 use crate::pipeline::StageError;
 use crate::pipeline::pending::Waiting;
-use crate::session::{CommandId, checksum, fence};
+use crate::session::{CommandId, checksum};
 
 impl DigestEntries {
     pub(super) fn admit(
@@ -37,7 +37,7 @@ impl DigestEntries {
         };
         let command = Command { kind, time_ms, session, sequence, acked_below, body };
         // Only a leader that has seen all earlier terms knows that no entry has overruled the fence.
-        if let Some(refusal) = fence::refusal(&self.commits.sessions, &command)
+        if let Some(refusal) = self.commits.sessions.table().refusal_of_fence(&command)
             && self.view().1.is_in_charge()
         {
             return waiting.answer(Err(refusal.into()));

@@ -13,7 +13,6 @@ use crate::control::{self, Actions, Controllers, OwnEntry, Turn, View};
 use crate::counters::ResultNews;
 use crate::membership::start_over::Differences;
 use crate::membership::starts::Starts;
-use crate::session::fence;
 
 impl DigestEntries {
     /// Sets what tells whether an operator holds the level on this node.
@@ -29,14 +28,6 @@ impl DigestEntries {
     #[must_use]
     pub fn with_first_command_delayed(mut self, is_delayed: bool) -> Self {
         self.controllers.level.delays_commands = is_delayed;
-        self
-    }
-
-    /// Sets whether this node starts an archiver when it leads. Effects then wait for its first look.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_archiver(mut self, has_archiver: bool) -> Self {
-        self.controllers.fence.has_archiver = has_archiver;
         self
     }
 
@@ -80,8 +71,9 @@ impl DigestEntries {
                 drop(reply.send((brakes, sessions.switches().newest().map(|it| it.version))));
             }
             ExtraEvent::Lineage(reply) => {
-                drop(reply.send(Arc::clone(fence::lineage(&self.commits.sessions))));
+                drop(reply.send(Arc::clone(self.commits.sessions.table().lineage())));
             }
+            ExtraEvent::HasArchiver(has_one) => self.controllers.fence.has_archiver = has_one,
             ExtraEvent::Looked(note) => self.controllers.fence.note_look(note.map(|it| *it)),
             ExtraEvent::ReleaseEffect(id, reply) => {
                 let (controllers, view) = self.view();

@@ -276,10 +276,10 @@ pub enum ExtraEvent {
     /// Gets the pauses and the rollbacks, and the newest version.
     Brakes(Reply<(Brakes, Option<Version>)>),
     /// Gets the fence, and the commits of the versions.
-    #[doc(hidden)]
     Lineage(Reply<Arc<Lineage>>),
+    /// Whether this node starts an archiver when it leads. After an outage, effects then wait for its first look.
+    HasArchiver(bool),
     /// An archiver has looked for the note of a successor.
-    #[doc(hidden)]
     Looked(Option<Box<Succession>>),
     /// Lets the leader perform the effect with this id, although effects are held.
     ReleaseEffect(String, EffectsReply),

@@ -12,6 +12,7 @@ use crate::membership::starts::Starts;
 use crate::peer::leaving::LEAVE_REQUEST_INTERVAL;
 use crate::pipeline::digest_commits::{self, DigestCommits, Passed};
 use crate::pipeline::digest_entries::DigestEntries;
+use crate::pipeline::digest_entries::ExtraEvent;
 use crate::process::drain::ARCHIVER_VARIABLE;
 use crate::process::replay::scratch_time_ms;
 use crate::process::tasks::in_ms;
@@ -56,10 +57,11 @@ pub(super) fn build(
         .with_machine_timeout(ticks(digest_commits::MACHINE_TIMEOUT))
         .with_compare_interval(config.compare_interval.map(ticks));
 
-    entries_stage(config, node, restored, commits)
+    let mut entries = entries_stage(config, node, restored, commits);
+    entries.handle_extra(ExtraEvent::HasArchiver(std::env::var_os(ARCHIVER_VARIABLE).is_some()));
+    entries
         .with_level_hold(holds_level)
         .with_first_command_delayed(true)
-        .with_archiver(std::env::var_os(ARCHIVER_VARIABLE).is_some())
         .with_memory(starts, start_over::differences(&config.data_dir))
         .with_ports(in_ms(config.request_timeout), etcd_url)
         .after_time(log_time_ms)

@@ -20,6 +20,7 @@ use super::queues::Queues;
 use crate::machine::{Attachment, Effect, MachineError};
 use crate::mutex::locked;
 use crate::program::error::ProgramError;
+use crate::program::error::without_output;
 use crate::program::instance::{Instance, Open};
 use crate::program::job::{Ended, Job, Limits, Reach};
 use crate::program::launcher::Launcher;
@@ -322,6 +323,7 @@ impl<L: Launcher> Crew<L> {
 
     /// A death is a try only if no other function can have caused it.
     fn note_death(&mut self, at: usize, why: &str) {
+        let why = without_output(why);
         let Worker { names, attempts, .. } = &self.workers[at];
         if names.len() <= 1 {
             return self.end(at, Reach::Called, why);

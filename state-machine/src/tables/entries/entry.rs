@@ -5,12 +5,13 @@
 //! deferred keys are checked after each run. A [`Manner`] says what becomes of a run that fails.
 
 mod operations;
+mod selected;
 mod wake;
 
 use protocol::client::NO_ROOM;
 use protocol::internal::brakes::PAUSED;
 use protocol::internal::edits::Edit;
-use protocol::internal::{EDITIONS_LEVEL, NOT_APPLIED, WORKFLOWS_LEVEL};
+use protocol::internal::{EDITIONS_LEVEL, NOT_APPLIED, ORIGINS_LEVEL, WORKFLOWS_LEVEL};
 use protocol::level::{Level, SOUND_TABLES};
 use protocol::machine::failure::{RAISED, at_entries, one_line};
 use protocol::machine::tables::{Invocation, Refusal, SQL_QUERY};
@@ -28,8 +29,8 @@ use crate::tables::sql::{CONSTRAINT, Failure, Journal, Secret, Sql};
 use crate::tables::work::edits::{self, Script};
 use crate::tables::work::workflows::{self, Agent};
 use crate::tables::work::{
-    self, Answers, Broken, End, Followers, Kind, OneRequest, Ran, Rules, Run, Task, is_mistake,
-    keys, pauses,
+    self, Answers, Broken, End, Followers, Kind, OneRequest, Ran, Rules, Run, Task, given_up,
+    is_mistake, keys, origins, pauses,
 };
 
 /// It must be the same on all nodes.
@@ -102,6 +103,8 @@ pub(super) struct Step<'a, M> {
     /// Of the next run, and of the next timer or effect.
     place: u64,
     number: u64,
+    /// Of the work that the present timer, outcome or workflow plans.
+    origin: Option<u64>,
     /// The workflows that can go on.
     woken: Vec<String>,
     budget: Budget,
@@ -135,6 +138,7 @@ impl<'a, M: Manner> Step<'a, M> {
             time_ms,
             place: 0,
             number: 0,
+            origin: None,
             woken: Vec::new(),
             budget: Budget::default(),
             writes,
@@ -154,6 +158,9 @@ impl<'a, M: Manner> Step<'a, M> {
         }
         if self.tables.level >= EDITIONS_LEVEL {
             editions::follow(&self.tables.sql, self.tables.declaration.edition)?;
+            if self.tables.level >= ORIGINS_LEVEL && !self.tables.sql.has_origins() {
+                origins::begin(&self.tables.sql, self.index)?;
+            }
             self.follow_pauses(edit.as_ref())?;
         }
         self.budget.is_for_replays = edit.is_none() && event == Some(Event::default());
@@ -162,6 +169,7 @@ impl<'a, M: Manner> Step<'a, M> {
             self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
         }
         self.fire_timers()?;
+        self.origin = None;
         let caller = self.tables.callers.of(self.index).map(str::to_owned);
         let caller = caller.as_deref();
         let result = match (edit, &event) {
@@ -171,6 +179,10 @@ impl<'a, M: Manner> Step<'a, M> {
             }
             (Some(Edit::Workflow { id, action }), _) => self.operate_workflow(&id, &action),
             (Some(Edit::Timer { id, fires }), _) => self.operate_timer(&id, fires),
+            (Some(Edit::Many { action, ids }), _) => Ok(self.operate_many(action, ids)?),
+            (Some(Edit::PauseVersion { version, is_paused }), _) => {
+                Ok(self.pause_version(&version, is_paused)?)
+            }
             (Some(Edit::Pause { .. } | Edit::Resume { .. }), _) => {
                 Ok(CommandResult::Done("{}".into()))
             }
@@ -188,7 +200,11 @@ impl<'a, M: Manner> Step<'a, M> {
 
     /// Only the batch says what is paused: the log may have paused a function again after the `resume` in this entry.
     fn follow_pauses(&mut self, edit: Option<&Edit>) -> rusqlite::Result<()> {
-        let Tables { sql, paused, storage, .. } = &mut *self.tables;
+        let Tables { sql, paused, storage, holds_effects, time_ms: last_ms, .. } =
+            &mut *self.tables;
+        if sql.has_origins() {
+            pauses::follow_hold(sql, *holds_effects, *last_ms, self.time_ms)?;
+        }
         if let Some(Edit::Resume { function, since_ms, .. }) = edit {
             pauses::give_time_back(sql, function.as_deref(), *since_ms, self.time_ms)?;
         }
@@ -203,12 +219,23 @@ impl<'a, M: Manner> Step<'a, M> {
         self.tables.sql.has_editions() && self.tables.paused.iter().any(|it| it == name)
     }
 
+    /// Returns the pause that a timer or an outcome must wait for.
+    fn pause_of(&self, task: &Task) -> rusqlite::Result<Option<String>> {
+        if self.is_paused(&task.name) {
+            return Ok(Some(task.name.clone()));
+        }
+        let paused = origins::Paused::read(&self.tables.sql)?;
+        let span = paused.holding(&[Some(task.at.0), task.origin]).filter(|_| !task.is_of_schedule);
+        Ok(span.map(origins::Span::pause))
+    }
+
     fn agent(&mut self) -> Agent<'_> {
         let (index, time_ms) = (self.index, self.time_ms);
         Agent {
             sql: &self.tables.sql,
             index,
             time_ms,
+            origin: self.origin,
             number: &mut self.number,
             woken: &mut self.woken,
         }
@@ -218,7 +245,7 @@ impl<'a, M: Manner> Step<'a, M> {
     fn new_run<'r>(&self, kind: Kind, name: &'r str, args: &'r RawValue) -> Run<'r> {
         // Nodes of lower levels name none.
         let level: Option<Level> = Some(self.tables.level).filter(|it| *it >= SOUND_TABLES);
-        Run { level, ..Run::new(kind, name, args, (self.index, self.time_ms)) }
+        Run { level, origin: self.origin, ..Run::new(kind, name, args, (self.index, self.time_ms)) }
     }
 
     fn command(&mut self, command: &[u8], caller: Option<&str>) -> Result<CommandResult, M::Stop> {
@@ -329,8 +356,9 @@ impl<'a, M: Manner> Step<'a, M> {
                 work::take_due(&self.tables.sql, self.index, self.time_ms, self.budget.takes_any())?
         {
             let rule = self.tables.declaration.schedules.get(&timer.name).map(|it| &it.rule);
-            // An earlier version can have planned it.
-            if timer.rule.is_none() || timer.rule.as_ref() == rule {
+            // An earlier version can have planned it. From level 14 on, a run that is due outlasts a new rule.
+            if timer.rule.is_none() || timer.rule.as_ref() == rule || self.tables.sql.has_origins()
+            {
                 failures += usize::from(self.run_task(timer)?) + self.wake_workflows()?;
             }
             fired += 1;
@@ -342,8 +370,12 @@ impl<'a, M: Manner> Step<'a, M> {
 
     fn apply_event(&mut self, event: &Event) -> Result<(), M::Stop> {
         self.tables.mishaps.note_event(self.index, event);
-        let (sql, at) =
-            (&self.tables.sql, |id: &Option<String>| id.as_deref().and_then(Position::of));
+        let at = |id: &Option<String>| id.as_deref().and_then(Position::of);
+        if let Some((at, error)) = at(&event.effect).zip(event.error.as_deref()) {
+            self.note_undone_effect(at, error, event.drop.is_some())?;
+        }
+
+        let sql = &self.tables.sql;
         let task = if let Some(at) = at(&event.effect) {
             self.plans.have_changed = true;
             let Followers { outcome, step } = work::end_effect(sql, at, event)?;
@@ -354,7 +386,7 @@ impl<'a, M: Manner> Step<'a, M> {
         } else if let Some(at) = at(&event.fire) {
             let timer = work::take(sql, at, false)?;
             self.plans.wake_at_ms = work::next_due(sql)?;
-            timer
+            timer.filter(|timer| !self.is_of_removed_schedule(timer))
         } else if let Some(at) = at(&event.retry) {
             work::take(sql, at, true)?
         } else if let Some(at) = at(&event.failed) {
@@ -376,13 +408,41 @@ impl<'a, M: Manner> Step<'a, M> {
         task.map(|task| self.run_task(task)).transpose().map(drop)
     }
 
+    /// Call it before an effect ends with an error.
+    fn note_undone_effect(
+        &mut self,
+        at: Position,
+        error: &str,
+        is_dropped: bool,
+    ) -> rusqlite::Result<()> {
+        let sql = &self.tables.sql;
+        // Only a leader that runs an entry for all may use what it alone knows.
+        let runs_once = sql.journal.borrow().is_some();
+        if sql.has_origins() && runs_once && self.tables.database().numbers.is_exhausted(at) {
+            given_up::note(sql, at, error, self.time_ms)
+        } else if is_dropped && sql.has_editions() {
+            self.free_untried_key(at).map(drop)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn is_of_removed_schedule(&self, task: &Task) -> bool {
+        task.is_of_schedule && !self.tables.declaration.schedules.contains_key(&task.name)
+    }
+
     /// Returns whether it has failed, and is kept.
     fn run_task(&mut self, mut task: Task) -> Result<bool, M::Stop> {
         if task.workflow.is_some() {
             return self.wake_by_task(task);
-        } else if self.is_paused(&task.name) {
-            return Ok(task.hold(&self.tables.sql, &task.name, self.time_ms).map(|()| false)?);
+        } else if self.tables.sql.has_origins() && self.is_of_removed_schedule(&task) {
+            return Ok(false);
+        } else if let Some(pause) = self.pause_of(&task)? {
+            return Ok(task.hold(&self.tables.sql, &pause, self.time_ms).map(|()| false)?);
         }
+        // A schedule has no arguments, so it passes nothing on.
+        let origin = origins::passed_on(&self.tables.sql, task.at.0, task.origin)?;
+        self.origin = origin.filter(|_| !task.is_of_schedule);
         let (cluster, index, time_ms) = (self.tables.cluster, self.index, self.time_ms);
         let cause = task.find_cause(&self.tables.sql, time_ms)?;
         let outcome = task.after.as_ref().map(|(_, outcome)| &**outcome);

@@ -35,7 +35,7 @@ impl Tables {
 
     /// Call it when the writer has opened another file.
     pub(super) fn begin_with_file(&mut self, doing: &'static str) -> Result<(), MachineError> {
-        self.load().map_err(failure(doing))?;
+        self.load().and_then(|()| self.remember()).map_err(failure(doing))?;
         self.force_sync()?;
         sync_directory(&self.database().path.with_file_name(""))
             .map_err(MachineError::storage(doing))

@@ -6,10 +6,12 @@
 //! | `once` | the leader runs entries in a transaction that stays open |
 //! | `repeat` | each copy executes the statements that an entry has written, without the program |
 //! | `batch` | before results have begun: each copy runs the entries, in one transaction |
+//! | `deeds` | what an entry has done, for a dry run |
 //! | `proof` | replays the workflows that wait, in a trial and at a switch |
 //! | `files` | syncs, and how the tables go on in another file |
 
 mod batch;
+mod deeds;
 mod entry;
 mod files;
 mod once;
@@ -22,6 +24,7 @@ use std::path::Path;
 use std::sync::{Arc, atomic::Ordering};
 use std::time::Duration;
 
+use protocol::internal::orders::PausedSince;
 use protocol::level::{self, Level};
 use protocol::machine::calls::Trace;
 use protocol::machine::timers::{Listing, Selection};
@@ -34,7 +37,9 @@ use super::reads::Database;
 use super::schema::{CheckedMigrations, Declaration, editions, migrations, schedules};
 use super::sql::{Sql, disk, failure};
 use super::storage::{OPENING, Storage};
-use super::work::{self, EffectTerms};
+use super::work::numbers::Remembered;
+use super::work::origins::Paused;
+use super::work::{self, EffectTerms, given_up};
 use crate::machine::{Agenda, Callers, Effect, LogId, MachineError, Position};
 use crate::mishaps::Mishaps;
 
@@ -62,6 +67,14 @@ pub(crate) struct Tables {
     pub(crate) callers: Callers,
     /// The functions that the next entries must not call.
     pub(crate) paused: Vec<String>,
+    /// Since when the log has each pause.
+    pub(crate) pauses: Vec<PausedSince>,
+    /// Whether effects are held after a restore.
+    pub(crate) holds_effects: bool,
+    /// As committed.
+    paused_versions: Paused,
+    /// See [`Queues::edits`](protocol::internal::queues::Queues::edits).
+    pub(crate) effect_edits: u64,
     /// Of the next entries. It is that of this build until a batch names one, as in trials and tests.
     pub(crate) level: Level,
     mishaps: Mishaps,
@@ -96,6 +109,10 @@ impl Tables {
             warns: false,
             callers: Callers::default(),
             paused: Vec::new(),
+            pauses: Vec::new(),
+            holds_effects: false,
+            paused_versions: Paused::default(),
+            effect_edits: 0,
             level: level::KNOWN,
             mishaps: Mishaps::default(),
             stuck: BTreeMap::new(),
@@ -134,6 +151,16 @@ impl Tables {
         self.uncommitted = None;
         // The transaction may have had migrations, also one that SQLite has ended.
         self.sql.roll_back().and_then(|()| self.sql.note_schema())
+    }
+
+    /// Call it when no transaction is open, and versions or effects that were given up may have changed.
+    fn remember(&mut self) -> rusqlite::Result<()> {
+        self.paused_versions = Paused::read(&self.sql)?;
+        let paused_versions =
+            self.paused_versions.0.iter().map(|span| span.version.clone()).collect();
+        let given_up = given_up::newest(&self.sql)?;
+        self.database().numbers.remember(Remembered { given_up, paused_versions });
+        Ok(())
     }
 
     /// Calls `read` with a connection that sees no run whose result may not count.
@@ -182,7 +209,8 @@ impl Tables {
         from: Position,
         limit: usize,
     ) -> Result<Vec<Effect>, MachineError> {
-        let effects = self.committed(|sql| work::effects(sql, self.cluster, from, limit));
+        let paused = &self.paused_versions;
+        let effects = self.committed(|sql| work::effects(sql, self.cluster, paused, from, limit));
         effects.map_err(failure("listing the effects"))
     }
 

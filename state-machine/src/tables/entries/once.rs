@@ -13,10 +13,10 @@ use protocol::internal::orders::{self, Cause, Setback};
 use protocol::machine::failure::one_line;
 use protocol::machine::timers::Work;
 
-use super::Tables;
 use super::entry::{Manner, Plans, Step};
 use super::proof::Unproven;
 use super::repeat::{self, Uncommitted, Unrepeated};
+use super::{Tables, deeds};
 use crate::machine::{CommandResult, Entry, MachineError, Position, is_work};
 use crate::tables::sql::{Journal, Secret, Sql, disk, drawn_key, failure};
 use crate::tables::work::{self, Broken, End, Ran, Rules, Run, too_slow};
@@ -37,6 +37,8 @@ pub(crate) struct Terms<'a> {
     pub(crate) free_bytes: Option<u64>,
     /// The time since the batch has begun, by the clock of the program.
     pub(crate) elapsed: &'a dyn Fn() -> Duration,
+    /// For the one entry of a dry run.
+    pub(crate) wants_deeds: bool,
 }
 
 struct Once<'a> {
@@ -49,6 +51,7 @@ struct Once<'a> {
     broken: Option<String>,
     /// The last run of the present entry that has called the program, and its timer or effect.
     last_run: Option<(u64, Option<String>)>,
+    deeds: Option<String>,
 }
 
 enum Stop {
@@ -75,6 +78,7 @@ impl Tables {
             refused: Vec::new(),
             broken: None,
             last_run: None,
+            deeds: None,
         };
         let mut ran = orders::Ran { last_index: self.applied.index, ..orders::Ran::default() };
         let outcome = once.run_all(self, entries, &mut ran);
@@ -93,7 +97,12 @@ impl Tables {
                 (Stop::Machine(error), _) => return Err(error),
             });
         }
-        self.uncommitted = Some(once.done);
+        ran.deeds = once.deeds;
+        if terms.wants_deeds {
+            self.undo().map_err(failure("undoing a batch"))?;
+        } else {
+            self.uncommitted = Some(once.done);
+        }
         Ok((ran, once.broken))
     }
 }
@@ -162,10 +171,12 @@ impl Once<'_> {
             disk::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
         }
         tables.admit_edition(&tables.sql).map_err(|error| unmigrated(index, error))?;
+        let start = self.terms.wants_deeds.then(|| deeds::Start::here(&tables.sql)).transpose()?;
         let rules = self.terms.rules;
         let result: CommandResult =
             Step::new(tables, self, plans, rules, index, time_ms).apply(entry)?.0;
         let writes = tables.sql.journal.take().expect("it was begun above").finish();
+        self.deeds = start.and_then(|start| start.deeds(tables, index, &writes));
         self.done.changes.add(&writes);
         self.done.refused.append(&mut self.refused);
         let run = orders::Run::new(index, result, writes.encode_to_vec().into());

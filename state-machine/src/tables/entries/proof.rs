@@ -20,7 +20,7 @@ use crate::machine::MachineError;
 use crate::tables::schema::Declaration;
 use crate::tables::sql::{Sql, disk, failure};
 use crate::tables::work::workflows::{self, ASKS_NOTHING, Unreceived, Workflow};
-use crate::tables::work::{Broken, Kind, Rules, Run, error_reply, keys, number_at};
+use crate::tables::work::{Broken, Kind, Rules, Run, error_reply, keys, number_at, origins};
 
 const NOTE: &str = "trial.json";
 /// A trial gets an answer after this time.
@@ -135,10 +135,10 @@ impl Tables {
                     .transpose()?;
             }
         }
-        self.sql.change(
-            "UPDATE outrigger_facts SET version = ?1 WHERE version IS NOT ?1",
-            params![version],
-        )?;
+        let update = "UPDATE outrigger_facts SET version = ?1 WHERE version IS NOT ?1";
+        if self.sql.change(update, params![version])? > 0 && self.sql.has_origins() {
+            origins::note_switch(&self.sql, index)?;
+        }
         Ok(None)
     }
 

@@ -22,7 +22,7 @@ use crate::tables::sql::{
     Counters, Failure, Mode, Secret, Sql, Statement, Writes, checksum_of, drawn_key, failure, live,
 };
 use crate::tables::storage::file::store_position;
-use crate::tables::work::{self, edits, workflows};
+use crate::tables::work::{self, edits, origins, workflows};
 
 const DOING: &str = "writing the tables";
 /// The timers of an entry stop after one limit, and then the last of them and the command have one each.
@@ -48,11 +48,16 @@ impl Uncommitted {
 
 /// What some writes change outside of the database.
 #[derive(Default)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Changes {
     time_ms: Option<u64>,
     pub(super) has_migrated: bool,
     has_planned: bool,
     has_edited: bool,
+    /// Whether [`Remembered`](work::numbers::Remembered) may have changed.
+    has_news: bool,
+    /// Whether effects were held, released or removed without an outcome.
+    has_edited_effects: bool,
     /// By how many the waiting effects have grown. To count them would take longer with each one.
     effects: i64,
     /// Those that live queries can read.
@@ -66,6 +71,11 @@ impl Changes {
         self.has_planned |= writes.statements.iter().any(|it| it.is_own);
         self.effects += writes.statements.iter().map(work::effects_added_by).sum::<i64>();
         self.has_edited |= writes.statements.iter().any(|it| it.edit.is_some());
+        let has = |start| writes.statements.iter().any(|it| it.is_own && it.sql.starts_with(start));
+        let has_paused =
+            has("UPDATE outrigger_versions ") || has("INSERT INTO outrigger_versions ");
+        self.has_news |= has_paused || has("INSERT INTO outrigger_given_up ");
+        self.has_edited_effects |= has("UPDATE outrigger_versions ") || has(work::DISCARD_EFFECT);
         for table in live::written_by(writes) {
             if !self.tables.contains(table) {
                 self.tables.insert(table.to_owned());
@@ -173,6 +183,7 @@ impl Tables {
         }
         (self.applied, self.time_ms, self.agenda) = (last, time_ms, agenda);
         self.database().announcer.tables(last.index, &changes.tables);
+        self.effect_edits += u64::from(changes.has_edited_effects);
         if changes.has_edited {
             self.edited_ms = Some(time_ms);
             self.database().announcer.everything();
@@ -181,6 +192,9 @@ impl Tables {
             self.is_behind = migrations::count_done(&sql.db)? < self.declaration.migrations.len();
             self.database().note_schema();
             tracing::info!(entry = repetition.first_index, "the migrations have run");
+        }
+        if changes.has_news || changes.has_edited {
+            self.remember()?;
         }
         for work in refused {
             self.mishaps.refused(work);
@@ -219,6 +233,9 @@ pub(super) fn execute(
     }
     if writes.adds_editions {
         crate::tables::schema::editions::add_columns(sql)?;
+    }
+    if writes.adds_origins {
+        origins::add_tables(sql)?;
     }
     for (number, statement) in (1..).zip(&writes.statements) {
         prepare(statement.key.as_deref(), statement.caller.as_deref());

@@ -166,6 +166,11 @@ pub(crate) fn follow(
     time_ms: u64,
 ) -> Result<()> {
     let rule = all.get(&plan.name).map(|it| &it.rule);
+    if rule.is_some() && sql.has_origins() {
+        // A run that a pause holds was due, whatever the rule is now.
+        let update = "UPDATE outrigger_work SET rule = ?2 WHERE name = ?1 AND rule <> ?2 AND waits_for IS NOT NULL";
+        sql.change(update, params![plan.name, rule])?;
+    }
     let outdated =
         "DELETE FROM outrigger_work WHERE name = ? AND rule IS NOT NULL AND rule IS NOT ?";
     sql.change(outdated, params![plan.name, rule])?;

@@ -56,6 +56,7 @@ impl Mode {
 
 /// What SQLite's callbacks know about the running statement.
 #[derive(Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Guard {
     pub(super) mode: Mode,
     pub(super) level: Level,
@@ -83,6 +84,8 @@ pub(crate) struct Guard {
     pub(crate) searches: BTreeSet<String>,
     /// The names of those that earlier migrations have made.
     pub(crate) triggers: BTreeSet<String>,
+    /// Whether the temporary triggers of a dry run exist, which may read and write anything.
+    pub(crate) has_own_triggers: bool,
     searching: Searching,
     pub(super) phase: Phase,
 }

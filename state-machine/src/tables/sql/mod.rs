@@ -228,6 +228,9 @@ impl Sql {
         let [first, second, third] = [(); 3].map(|()| Arc::clone(&guard));
         db.authorizer(Some(move |it: AuthContext<'_>| {
             let mut guard = locked(&first);
+            if guard.has_own_triggers && it.accessor.is_some_and(is_reserved) {
+                return Authorization::Allow;
+            }
             guard.note(&it.action, it.accessor);
             let denial = guard.denial_of(&it.action);
             guard.denial = guard.denial.or(denial);

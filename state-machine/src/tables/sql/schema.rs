@@ -18,6 +18,8 @@ pub(super) struct Schema {
     has_workflows: bool,
     /// They are those of level 13.
     has_editions: bool,
+    /// They are those of level 14.
+    has_origins: bool,
 }
 
 impl Sql {
@@ -42,6 +44,11 @@ impl Sql {
     /// Whether they are those of level 13. Only the connection that writes knows that.
     pub(crate) fn has_editions(&self) -> bool {
         self.schema.get().has_editions
+    }
+
+    /// Whether they are those of level 14. Only the connection that writes knows that.
+    pub(crate) fn has_origins(&self) -> bool {
+        self.schema.get().has_origins
     }
 
     /// Runs what a level adds to the node's own tables. The log cannot hold such statements, because those of a leader may change only rows.
@@ -69,6 +76,7 @@ impl Sql {
             asks_counters: may_ask.iter().any(|it| tokens::calls(it, &guard::COUNTERS)),
             has_workflows: self.finds_workflows()?,
             has_editions: self.db.column_exists(Some("main"), "outrigger_facts", "edition")?,
+            has_origins: self.db.table_exists(Some("main"), "outrigger_versions")?,
         });
         self.amounts.take();
         self.note_searches()?;

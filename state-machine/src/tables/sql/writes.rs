@@ -48,6 +48,9 @@ pub(crate) struct Writes {
     /// Whether they then [get those of level 13](crate::tables::schema::editions::add_columns).
     #[prost(bool, tag = 8)]
     pub(crate) adds_editions: bool,
+    /// Whether they then [get those of level 14](crate::tables::work::origins::add_tables).
+    #[prost(bool, tag = 9)]
+    pub(crate) adds_origins: bool,
 }
 
 /// A program declares it, and the leader's run of it is a write.

@@ -36,7 +36,7 @@ pub struct PlannedEffect {
 impl Logged {
     /// Writes that cannot be read tell nothing.
     pub fn of(writes: &[u8]) -> Self {
-        let Ok(mut writes) = Writes::decode(writes) else { return Self::default() };
+        let Ok(writes) = Writes::decode(writes) else { return Self::default() };
         let (mut logged, mut texts) = (Self::default(), std::collections::BTreeSet::new());
         for statement in &writes.statements {
             texts.insert(&*statement.sql);
@@ -63,9 +63,16 @@ impl Logged {
             .for_each(|it| shape.update(it.as_bytes()));
         logged.shape = shape.digest();
         if !writes.migrations.is_empty() {
-            (writes.statements, writes.adds_workflows, writes.adds_editions) =
-                (Vec::new(), false, false);
-            logged.migrations = Some(writes.encode_to_vec().into());
+            let Writes { time_ms, level, migrations, key_of_migrations, tables, .. } = writes;
+            let alone = Writes {
+                time_ms,
+                level,
+                migrations,
+                key_of_migrations,
+                tables,
+                ..Writes::default()
+            };
+            logged.migrations = Some(alone.encode_to_vec().into());
         }
         logged
     }

@@ -99,6 +99,8 @@ pub(crate) fn execute(sql: &Sql, edit: &Edit, repeats: bool) -> Result<String, F
         Edit::Sql { .. }
         | Edit::Workflow { .. }
         | Edit::Timer { .. }
+        | Edit::Many { .. }
+        | Edit::PauseVersion { .. }
         | Edit::Pause { .. }
         | Edit::Resume { .. } => Err(rejected("this edit is no write")),
     });
@@ -123,6 +125,7 @@ fn purge(sql: &Sql, rest: Option<(i64, i64)>) -> rusqlite::Result<String> {
     if rest.is_none() {
         migrations::forget_texts(sql)?;
         import::forget(sql)?;
+        super::given_up::forget_texts(sql)?;
     }
     Ok(json!(keys::forget_answers(sql, rest)?).to_string())
 }

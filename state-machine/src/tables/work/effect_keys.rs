@@ -35,12 +35,12 @@ pub(super) fn claim(
         )));
     }
     let (hash, now_ms) = (causes::hash(&[&causes::as_asked(args.get())]), time_ms.cast_signed());
+    let id = id_of(sql, name, key).map_err(Failure::Machine)?;
     let store = || {
-        let id = id_of(sql, name, key)?;
         let other =
             "SELECT 1 FROM outrigger_effect_keys WHERE id = ? AND args_hash <> ? AND end_ms > ?";
         if sql.own(other)?.query_one(params![id, hash, now_ms], |_| Ok(())).optional()?.is_some() {
-            return Ok(None);
+            return Ok(false);
         }
         // Each key removes more than one that has ended, so the table does not grow for ever.
         let ended = "DELETE FROM outrigger_effect_keys WHERE id IN \
@@ -51,12 +51,24 @@ pub(super) fn claim(
             "REPLACE INTO outrigger_effect_keys VALUES (?, ?, ?)",
             params![id, hash, end_ms],
         )?;
-        Ok(Some(id))
+        Ok(true)
     };
-    store().map_err(Failure::Machine)?.ok_or_else(|| {
-        invalid(format!(
-            "an effect {name} with other arguments has had this key within {LIFE_DAYS} days, so its receiver would drop this one. \
-             Let the key tell the two apart"
-        ))
-    })
+    if store().map_err(Failure::Machine)? {
+        return Ok(id);
+    }
+
+    let way_out = if sql.has_origins() {
+        format!(", or run `outrigger effects free-key {id}` if the receiver does not know that id")
+    } else {
+        String::new()
+    };
+    Err(invalid(format!(
+        "an effect {name} with other arguments has had this key within {LIFE_DAYS} days, so its receiver would drop this one. \
+         Let the key tell the two apart{way_out}"
+    )))
+}
+
+/// Lets the key behind this id have other arguments. Returns whether it was taken.
+pub(crate) fn free(sql: &Sql, id: &str) -> Result<bool> {
+    Ok(sql.change("DELETE FROM outrigger_effect_keys WHERE id = ?", params![id])? > 0)
 }

@@ -8,21 +8,25 @@
 //! | `keys`, `same_json` | idempotency keys |
 //! | `causes`, `effect_keys` | the ids of effects, which are the same after a restore |
 //! | `pauses` | work whose function an operator has paused |
+//! | `origins` | the version that has begun some work |
+//! | `given_up` | the effects that have failed at their last try |
 //! | `numbers`, `stopwatch` | the calls and failures of each function; the slowest statement of a slow call |
 
 mod causes;
 pub(super) mod edits;
-mod effect_keys;
+pub(super) mod effect_keys;
+pub(super) mod given_up;
 pub(super) mod keys;
 pub(super) mod numbers;
+pub(super) mod origins;
 pub(super) mod pauses;
 mod run;
 mod same_json;
 mod stopwatch;
 pub(super) mod workflows;
 
-use protocol::internal::EDITIONS_LEVEL;
 use protocol::internal::queues::MAX_AT_ONCE;
+use protocol::internal::{EDITIONS_LEVEL, shortened};
 use protocol::level::Level;
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
 use protocol::machine::inspection::WorkKind;
@@ -44,6 +48,9 @@ use crate::tables::sql::{Sql, Statement, failure};
 pub(super) const MAX_DETAIL_BYTES: usize = 64 << 10;
 /// Characters of the arguments that operators see.
 const SHOWN_CHARS: usize = 200;
+/// Removes an effect without an outcome. A copy knows that by this text.
+pub(super) const DISCARD_EFFECT: &str =
+    "DELETE FROM outrigger_effects WHERE (entry, number) = (?, ?)";
 
 /// The limits of what the functions of a program send to each other, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -90,6 +97,10 @@ pub(super) struct Task {
     pub(super) cause: Option<String>,
     /// The workflow that it wakes in place of a function, and the step whose time is then over.
     pub(super) workflow: Option<(String, Option<u32>)>,
+    /// See [`origins`].
+    pub(super) origin: Option<u64>,
+    /// Unlike `rule`, it outlasts a failure.
+    pub(super) is_of_schedule: bool,
 }
 
 /// What an attempt at an effect must know beyond the effect.
@@ -128,6 +139,7 @@ pub(super) struct NewEffect<'a> {
     pub(super) id: Option<&'a str>,
     /// The workflow and the step that wait for it.
     pub(super) step: Option<(&'a str, u32)>,
+    pub(super) origin: Option<u64>,
 }
 
 pub(super) fn timer_id(Position(entry, number): Position) -> String {
@@ -166,6 +178,8 @@ impl Task {
             at_ms: None,
             cause: None,
             workflow: None,
+            origin: None,
+            is_of_schedule: false,
         }
     }
 
@@ -179,16 +193,19 @@ impl Task {
     fn of(row: &Row<'_>) -> Result<Self> {
         let effect: Option<String> = row.get(5)?;
         let after = effect.map(|effect| json_at(row, 6).map(|it| (effect, it))).transpose()?;
+        let rule: Option<String> = row.get(7)?;
         Ok(Self {
             at: position_of(row)?,
             name: row.get(2)?,
             args: json_at(row, 3)?,
             after,
             attempts: row.get(10)?,
-            rule: row.get(7)?,
             at_ms: row.get(4)?,
             cause: newer(row, 12)?,
             workflow: step_at(row, 13)?,
+            origin: origins::entry_at(row, 17)?,
+            is_of_schedule: rule.is_some() || newer::<bool>(row, 18)?.is_some(),
+            rule,
         })
     }
 
@@ -233,7 +250,7 @@ impl Task {
         if let Some(rule) = &self.rule {
             return format!("{}, at {rule}", self.name);
         }
-        format!("{} {}", self.name, self.args.get().chars().take(SHOWN_CHARS).collect::<String>())
+        format!("{} {}", self.name, shortened(self.args.get(), SHOWN_CHARS))
     }
 
     /// Describes its run at this entry.
@@ -249,12 +266,19 @@ impl Task {
         work.effect = self.after.as_ref().map(|(effect, _)| effect.clone());
         work.command = work.effect.is_none().then(|| self.command());
         work.attempts = self.attempts.into();
+        work.workflow = self.workflow.as_ref().map(|(id, _)| id.clone());
         work
     }
 
     /// Puts it back, as work that has failed at this entry.
     pub(super) fn keep(&mut self, sql: &Sql, index: u64, time_ms: u64) -> Result<()> {
         self.attempts = self.attempts.saturating_add(1);
+        if self.is_of_schedule && sql.has_origins() {
+            // One run makes up for all that have failed, as after an outage.
+            let delete = "DELETE FROM outrigger_work WHERE failed_entry IS NOT NULL AND name = ? AND is_of_schedule RETURNING attempts";
+            let earlier = sql.take_row(delete, params![self.name], |row| row.get(0))?;
+            self.attempts = self.attempts.saturating_add(earlier.unwrap_or(0));
+        }
         let (effect, outcome) = self.after.as_ref().map(|(effect, it)| (effect, it.get())).unzip();
         let ([entry, number], failed) = (key(self.at), [index, time_ms].map(u64::cast_signed));
         let values = params![
@@ -279,7 +303,19 @@ impl Task {
                 params![self.cause, self.workflow.as_ref().map(|it| &it.0), entry, number],
             )?;
         }
-        Ok(())
+        self.keep_origin(sql)
+    }
+
+    /// Completes a row that was put back.
+    fn keep_origin(&self, sql: &Sql) -> Result<()> {
+        if !sql.has_origins() || self.origin.is_none() && !self.is_of_schedule {
+            return Ok(());
+        }
+        let [entry, number] = key(self.at);
+        let update = "UPDATE outrigger_work SET origin = ?, is_of_schedule = ? WHERE entry = ? AND number = ?";
+        let origin = self.origin.map(u64::cast_signed);
+        sql.change(update, params![origin, self.is_of_schedule.then_some(true), entry, number])
+            .map(drop)
     }
 }
 
@@ -309,9 +345,22 @@ pub(super) fn add_timer(
     args: &RawValue,
     at_ms: u64,
     cause: Option<&str>,
+    origin: Option<u64>,
 ) -> Result<()> {
     let [entry, number] = key(at);
-    if let Some(cause) = cause {
+    if let Some(origin) = origin {
+        let insert = "INSERT INTO outrigger_work (entry, number, name, args, at_ms, cause, origin) VALUES (?, ?, ?, ?, ?, ?, ?)";
+        let values = params![
+            entry,
+            number,
+            name,
+            args.get(),
+            at_ms.cast_signed(),
+            cause,
+            origin.cast_signed()
+        ];
+        return sql.change(insert, values).map(drop);
+    } else if let Some(cause) = cause {
         let insert = "INSERT INTO outrigger_work (entry, number, name, args, at_ms, cause) VALUES (?, ?, ?, ?, ?, ?)";
         return sql
             .change(insert, params![entry, number, name, args.get(), at_ms.cast_signed(), cause])
@@ -444,12 +493,19 @@ pub(super) fn add_effect(sql: &Sql, at: Position, it: &NewEffect<'_>) -> Result<
         it.then,
         it.id,
         workflow,
-        step
+        step,
+        it.origin.map(u64::cast_signed)
     ];
-    if sql.has_workflows() {
+    if sql.has_origins() {
+        sql.change(
+            "INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, NULL, ?)",
+            values,
+        )
+        .map(drop)
+    } else if sql.has_workflows() {
         sql.change(
             "INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, NULL)",
-            values,
+            &values[..11],
         )
         .map(drop)
     } else {
@@ -478,19 +534,40 @@ pub(super) fn is_full(sql: &Sql, name: &str) -> Result<bool> {
             >= MAX_WAITING_EFFECTS as u64)
 }
 
+/// Leaves out those of paused versions, so that they take no place of the others.
 pub(super) fn effects(
     sql: &Sql,
     cluster: u128,
-    from: Position,
+    paused: &origins::Paused,
+    mut from: Position,
     limit: usize,
 ) -> Result<Vec<Effect>> {
     let select =
         "SELECT * FROM outrigger_effects WHERE (entry, number) >= (?, ?) ORDER BY entry, number";
-    let effect = |row: &Row<'_>| {
-        let id = effect_id(cluster, position_of(row)?, newer::<String>(row, 8)?.as_deref());
-        Ok(Effect { id, name: row.get(2)?, data: json_at(row, 3)?, time_ms: number_at(row, 4)? })
-    };
-    sql.own(select)?.query_map(key(from), effect)?.take(limit).collect()
+    let mut select = sql.own(select)?;
+    let mut all = Vec::new();
+
+    'spans: loop {
+        let mut rows = select.query(key(from))?;
+        while all.len() < limit
+            && let Some(row) = rows.next()?
+        {
+            let at = position_of(row)?;
+            if let Some(span) = paused.holding(&[Some(at.0)]) {
+                from = Position(span.entries.end, 0);
+                continue 'spans;
+            } else if paused.holding(&[origins::entry_at(row, 12)?]).is_none() {
+                let id = effect_id(cluster, at, newer::<String>(row, 8)?.as_deref());
+                all.push(Effect {
+                    id,
+                    name: row.get(2)?,
+                    data: json_at(row, 3)?,
+                    time_ms: number_at(row, 4)?,
+                });
+            }
+        }
+        return Ok(all);
+    }
 }
 
 /// Takes the kind, the name and the arguments of some work.
@@ -513,8 +590,9 @@ pub(super) fn terms_of_effect(
         let workflow: Option<String> = newer(row, 9)?;
         let is_older = |id: &String| sql.own(is_older)?.query_one([id], |row| row.get(0));
         let (tries, give_up_ms): (Option<u32>, Option<i64>) = (row.get(5)?, row.get(6)?);
-        let is_last_try = tries.is_some_and(|it| it <= number)
-            || give_up_ms.is_some_and(|it| it <= now_ms.cast_signed());
+        let is_late = give_up_ms.is_some_and(|it| it <= now_ms.cast_signed());
+        let is_last_try =
+            tries.is_some_and(|it| it <= number) || is_late && !pauses::owes_time(sql)?;
         Ok(EffectTerms {
             id: newer(row, 8)?,
             is_last_try,
@@ -543,7 +621,9 @@ pub(super) fn visit(sql: &Sql, visit: &mut Visitor<'_>) -> Result<(), MachineErr
         (WorkKind::Outcome, "SELECT name, args FROM outrigger_work WHERE effect IS NOT NULL"),
         (
             WorkKind::Timer,
-            if sql.has_workflows() {
+            if sql.has_origins() {
+                "SELECT name, args FROM outrigger_work WHERE coalesce(effect, rule, workflow, is_of_schedule) IS NULL"
+            } else if sql.has_workflows() {
                 "SELECT name, args FROM outrigger_work WHERE coalesce(effect, rule, workflow) IS NULL"
             } else {
                 "SELECT name, args FROM outrigger_work WHERE effect IS NULL AND rule IS NULL"
@@ -577,7 +657,8 @@ pub(super) fn end_effect(sql: &Sql, at: Position, event: &Event) -> Result<Follo
     let outcome = serde_json::value::to_raw_value(&outcome).expect("strings can be encoded");
     let read = |row: &Row<'_>| {
         let (args, after, cause) = (json_at(row, 3)?, Some((row.get(2)?, outcome)), newer(row, 8)?);
-        let task = |name| Task { after, cause, ..Task::new(at, name, args) };
+        let origin = origins::entry_at(row, 12)?;
+        let task = |name| Task { after, cause, origin, ..Task::new(at, name, args) };
         Ok(Followers {
             outcome: row.get::<_, Option<String>>(7)?.map(task),
             step: step_at(row, 9)?,
@@ -585,10 +666,5 @@ pub(super) fn end_effect(sql: &Sql, at: Position, event: &Event) -> Result<Follo
     };
     let ([entry, number], delete) =
         (key(at), "DELETE FROM outrigger_effects WHERE entry = ? AND number = ? RETURNING *");
-    // The operator may want to send it again, corrected.
-    if event.drop.is_some() && sql.has_editions() {
-        let free = "DELETE FROM outrigger_effect_keys WHERE id = (SELECT id FROM outrigger_effects WHERE entry = ? AND number = ?)";
-        sql.change(free, params![entry, number])?;
-    }
     Ok(sql.take_row(delete, params![entry, number], read)?.unwrap_or_default())
 }

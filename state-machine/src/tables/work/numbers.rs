@@ -3,23 +3,27 @@
 //! Only a call that has reached the program is counted, so the names that clients make up add nothing.
 //! All of it is in memory: it describes this process, and no copy depends on it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;
 
 use protocol::internal::functions::{
-    BOUNDS_US, Counts, Failure, Function, Functions, Kind, Minute, Queue, SlowCall, add_failure,
+    BOUNDS_US, Counts, Failure, Function, Functions, GivenUp, Kind, Minute, Queue, SlowCall,
+    add_failure,
 };
 use protocol::machine::failure::one_line;
 use protocol::machine::tables::is_name;
 use protocol::wall_clock_ms;
 
+use crate::machine::Position;
 use crate::mutex::locked;
 use crate::tables::schema::Declaration;
 
 /// A program can make up the names of its timers. Further names of a kind share [`OTHERS`].
 const MAX_NAMES_OF_KIND: usize = 250;
 const OTHERS: &str = "(others)";
+/// More than the outcomes that can be on their way to the log.
+const MAX_EXHAUSTED: usize = 2000;
 const MINUTES: u64 = 60;
 /// So much of the beginning of a traceback is kept, and as much of its end.
 const TRACEBACK_END_BYTES: usize = 4 << 10;
@@ -46,6 +50,16 @@ struct Counted {
     failures: Vec<Failure>,
     /// When a slow call of each function was last logged.
     logged_ms: BTreeMap<(Kind, String), u64>,
+    remembered: Remembered,
+    /// The effects that have had their last try here. Their outcome does not tell that from a refusal of their function.
+    exhausted: BTreeSet<Position>,
+}
+
+/// What monitors must hear from the tables. It is copied, so that they never wait for those.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Remembered {
+    pub(crate) given_up: Vec<GivenUp>,
+    pub(crate) paused_versions: BTreeSet<String>,
 }
 
 impl Counted {
@@ -128,10 +142,23 @@ impl Numbers {
     }
 
     /// An effect of this name has failed at its last try.
-    pub(crate) fn note_given_up(&self, name: &str) {
+    pub(crate) fn note_given_up(&self, name: &str, at: Position) {
         let mut counted = locked(&self.0);
         let function = counted.of(Kind::Effect, name);
         (function.given_up, function.troubled_ms) = (function.given_up + 1, wall_clock_ms());
+
+        if counted.exhausted.len() >= MAX_EXHAUSTED {
+            counted.exhausted.pop_first();
+        }
+        counted.exhausted.insert(at);
+    }
+
+    pub(crate) fn is_exhausted(&self, at: Position) -> bool {
+        locked(&self.0).exhausted.contains(&at)
+    }
+
+    pub(crate) fn remember(&self, remembered: Remembered) {
+        locked(&self.0).remembered = remembered;
     }
 
     /// The failures of another version say nothing about this one.
@@ -182,7 +209,12 @@ impl Numbers {
             function
         };
         let functions = counted.functions.into_values().flat_map(BTreeMap::into_values);
-        Functions { functions: functions.map(finish).collect(), failures: counted.failures }
+        Functions {
+            functions: functions.map(finish).collect(),
+            failures: counted.failures,
+            given_up: counted.remembered.given_up,
+            paused_versions: Vec::from_iter(counted.remembered.paused_versions),
+        }
     }
 
     /// For a purge: errors and tracebacks can quote values.

@@ -2,9 +2,13 @@
 //!
 //! The tables do not store the pauses, because each batch names them. Effects need no hold, because `raft` starts them.
 
+use std::ops::Range;
+
 use rusqlite::{OptionalExtension, Result, params};
 
+use super::origins::Paused;
 use super::{Task, key};
+use crate::machine::Position;
 use crate::tables::sql::Sql;
 
 impl Task {
@@ -20,7 +24,8 @@ impl Task {
             entry, number, name, args, effect, outcome, rule, attempts, cause, workflow, function,
             due_ms
         ];
-        sql.change(insert, values).map(drop)
+        sql.change(insert, values)?;
+        self.keep_origin(sql)
     }
 }
 
@@ -32,7 +37,9 @@ pub(crate) fn release(sql: &Sql, paused: &[String]) -> Result<bool> {
     let (mut name, mut has_released) = (String::new(), false);
     while let Some(found) = { sql.own(next)?.query_one([&name], |row| row.get(0)).optional()? } {
         name = found;
-        has_released |= !paused.contains(&name) && sql.change(update, params![name])? > 0;
+        let is_paused =
+            paused.contains(&name) || Paused::read(sql)?.0.iter().any(|span| span.pause() == name);
+        has_released |= !is_paused && sql.change(update, params![name])? > 0;
     }
     Ok(has_released)
 }
@@ -47,4 +54,41 @@ pub(crate) fn give_time_back(
     let update = "UPDATE outrigger_effects SET give_up_ms = give_up_ms + max(?1 - max(?2, time_ms), 0) \
                   WHERE give_up_ms IS NOT NULL AND coalesce(name = ?3, 1)";
     sql.change(update, params![time_ms.cast_signed(), since_ms.cast_signed(), name]).map(drop)
+}
+
+/// The same for the effects of a version that was paused.
+pub(super) fn give_span_time_back(
+    sql: &Sql,
+    entries: &Range<u64>,
+    since_ms: u64,
+    time_ms: u64,
+) -> Result<()> {
+    let update = "UPDATE outrigger_effects SET give_up_ms = give_up_ms + max(?1 - max(?2, time_ms), 0) \
+                  WHERE give_up_ms IS NOT NULL AND (entry >= ?3 AND entry < ?4 OR origin >= ?3 AND origin < ?4)";
+    let [first, end] = key(Position(entries.start, entries.end));
+    sql.change(update, params![time_ms.cast_signed(), since_ms.cast_signed(), first, end]).map(drop)
+}
+
+/// The hold after a restore is like a pause that has begun at the last entry of the old cluster, at `last_ms`.
+pub(crate) fn follow_hold(sql: &Sql, is_held: bool, last_ms: u64, time_ms: u64) -> Result<()> {
+    let since_ms: Option<i64> =
+        sql.own("SELECT held_ms FROM outrigger_facts")?.query_one([], |row| row.get(0))?;
+    if since_ms.is_some() == is_held {
+        return Ok(());
+    }
+
+    if let Some(since_ms) = since_ms {
+        give_time_back(sql, None, since_ms.cast_unsigned(), time_ms)?;
+    }
+    sql.change(
+        "UPDATE outrigger_facts SET held_ms = ?",
+        params![is_held.then_some(last_ms.cast_signed())],
+    )
+    .map(drop)
+}
+
+/// Whether the effects have not yet got the time of a hold back. For any connection.
+pub(super) fn owes_time(sql: &Sql) -> Result<bool> {
+    Ok(sql.db.column_exists(Some("main"), "outrigger_facts", "held_ms")?
+        && sql.own("SELECT 1 FROM outrigger_facts WHERE held_ms IS NOT NULL")?.exists([])?)
 }

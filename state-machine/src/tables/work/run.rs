@@ -89,6 +89,9 @@ pub(crate) struct Run<'a> {
     /// Of the work that it plans. A command has none: that of its entry applies.
     #[serde(skip)]
     pub(crate) cause: Option<&'a str>,
+    /// Of the same work. See [`origins`](super::origins).
+    #[serde(skip)]
+    pub(crate) origin: Option<u64>,
     /// [`Rules::run`] fills it when the run ends.
     #[serde(skip)]
     pub(crate) remarks: OnceCell<Remarks>,
@@ -116,6 +119,7 @@ impl<'a> Run<'a> {
             proof: None,
             without_edition: false,
             cause: None,
+            origin: None,
             remarks: OnceCell::new(),
         }
     }
@@ -530,6 +534,7 @@ impl<'a> Answers<'a> {
             sql: self.sql,
             index,
             time_ms,
+            origin: self.run.origin,
             number: &mut self.number,
             woken: &mut self.woken,
         };
@@ -568,7 +573,7 @@ impl<'a> Answers<'a> {
         self.number += 1;
         if ask.timer.is_some() {
             let at_ms = later(ask.after_ms.unwrap_or(0));
-            super::add_timer(self.sql, at, name, &args, at_ms, cause.as_deref())
+            super::add_timer(self.sql, at, name, &args, at_ms, cause.as_deref(), self.run.origin)
                 .map_err(Failure::Machine)?;
             return Ok(super::timer_id(at));
         }
@@ -592,6 +597,7 @@ impl<'a> Answers<'a> {
             then,
             id: cause.as_deref(),
             step: None,
+            origin: self.run.origin,
         };
         super::add_effect(self.sql, at, &effect).map_err(Failure::Machine)?;
         Ok(cause.unwrap_or_else(|| super::effect_id(self.cluster, at, None)))

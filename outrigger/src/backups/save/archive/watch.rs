@@ -47,8 +47,8 @@ impl Archiver {
                 .look_for_successor(folder)
                 .and_then(|lineage| show_fence(folder, &lineage, &mut shown_fence));
             let files = self
-                .agree_on_keeping(folder, &mut agreed_at)
-                .and_then(|()| self.look_for_backup(folder));
+                .look_for_backup(folder)
+                .and_then(|is_lost| self.agree_on_keeping(folder, &mut agreed_at, is_lost));
             let problem = successor.and(files).err().map(|error| error.to_string());
 
             failures = if problem.is_some() { failures + 1 } else { 0 };
@@ -99,8 +99,17 @@ impl Archiver {
         Ok(lineage)
     }
 
-    fn agree_on_keeping(&self, folder: &Bucket, agreed_at: &mut Option<Instant>) -> Result<()> {
-        if agreed_at.is_none_or(|at| at.elapsed() >= NEIGHBOUR_INTERVAL) {
+    fn agree_on_keeping(
+        &self,
+        folder: &Bucket,
+        agreed_at: &mut Option<Instant>,
+        is_lost: bool,
+    ) -> Result<()> {
+        // The claim of the nodes may be gone with the backup, and another archiver must hear of it soon.
+        if is_lost
+            || !self.save.of_node
+            || agreed_at.is_none_or(|at| at.elapsed() >= NEIGHBOUR_INTERVAL)
+        {
             let keep_for = retention::agree(folder, self.save.keep_for, self.save.of_node)?;
             if keep_for.is_none() && agreed_at.is_none() {
                 eprint_line(&format!(
@@ -114,11 +123,11 @@ impl Archiver {
         Ok(())
     }
 
-    /// The listing shows what is left, and the loop of the backups then makes a new one.
-    fn look_for_backup(&self, folder: &Bucket) -> Result<()> {
+    /// The listing shows what is left, and the loop of the backups then makes a new one. Returns whether one is lost.
+    fn look_for_backup(&self, folder: &Bucket) -> Result<bool> {
         let is_listed = self.progress().is_listed;
         let Some(name) = backups_in(&self.target.files()).pop().filter(|_| is_listed) else {
-            return Ok(());
+            return Ok(false);
         };
         let place = folder.address();
 
@@ -132,7 +141,8 @@ impl Archiver {
             self.progress().has_lost_backup = true;
             self.target.list_again()?;
             self.progress().needs_backup = true;
+            return Ok(true);
         }
-        Ok(())
+        Ok(false)
     }
 }

@@ -38,7 +38,8 @@ const ONE = `SELECT id, name, state, started_ms, ended_ms, is_cancelled, parent,
     (SELECT (SELECT cancelled_too_late FROM outrigger_workflows WHERE id = w.id) FROM (SELECT NULL AS cancelled_too_late)) AS cancelled_too_late
   FROM outrigger_workflows w WHERE id = ?`;
 const STEPS = `SELECT number, wait, is_first, kind, name AS step_name, began_ms, ended_ms, withdrawn, link, ${DUE},
-    ${cut("args")} AS args, ${cut("value")} AS value, ${cut("refusal || ': ' || detail")} AS refusal
+    ${cut("args")} AS args, ${cut("value")} AS value, ${cut("refusal || ': ' || detail")} AS refusal,
+    (SELECT (SELECT compensates FROM outrigger_steps WHERE workflow = s.workflow AND number = s.number) FROM (SELECT NULL AS compensates)) AS compensates
   FROM outrigger_steps s WHERE workflow = ? AND number > ? ORDER BY number LIMIT ${PAGE_STEPS}`;
 const MESSAGES = "SELECT name, time_ms, substr(value, 1, 200) AS value FROM outrigger_messages WHERE workflow = ? ORDER BY entry, number";
 
@@ -179,11 +180,15 @@ export function startWorkflows({ $, make, set, svg, select, paced, show, table, 
       return [note("failing", `Failed: ${it.error}`, make("p", "", "The workflow goes on with the next version of the program, or after ", retry, "."), ...traceback(it.error, isSuspect))];
     }
     if (it.state === "parked") return [note("attention", "An operator has parked this workflow", make("p", "", "The workflow goes on after ", retry, "."))];
+    // A second cancellation changes nothing, and the first one does not end a compensation.
+    const giveUp = (step) => (it.is_cancelled || step.compensates
+      ? [command(`effects drop ${inShell(step.link)}`), " gives the effect up."]
+      : [cancel, " lets the workflow compensate."]);
     return steps.filter((step) => !step.ended_ms && !it.ended_ms).slice(0, NOTED_ROWS).map((step) => {
       const [effect, head] = [effectOf(step), `Step ${step.number}, for ${duration(now() - step.began_ms)}: ${waitText(step)}`];
       if (!effect?.error) return note("busy", head, step.kind === "child" && step.link && make("p", "", "See ", link(step.link), "."));
       const next = effect.next_in_ms == null ? "An attempt is running" : `The next attempt begins in ${duration(effect.next_in_ms)}`;
-      return note("failing", head, make("p", "", `${next}. `, command(`effects retry ${inShell(step.link)}`), " ends the pause, and ", cancel, " lets the workflow compensate."),
+      return note("failing", head, make("p", "", `${next}. `, command(`effects retry ${inShell(step.link)}`), " ends the pause, and ", ...giveUp(step)),
         ...traceback(effect.error, ({ kind, name }) => kind === "effect" && name === step.step_name));
     });
   }

@@ -13,14 +13,15 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use protocol::client::log::name_of;
-use protocol::internal::orders::{Batch, Cause, Order, Ran};
+use protocol::internal::brakes::Pause;
+use protocol::internal::orders::{Batch, Cause, Order, PausedSince, Ran};
 use protocol::machine::MAX_PROGRAM_BATCH_COMMANDS;
 use protocol::machine::entries::{EntryBlobBuilder, EntryHeader};
 
 use super::queue::Queue;
 use crate::command::{Command, ResultPart};
 use crate::consensus::{Entry, Index, Payload, Term};
-use crate::session::{Sessions, would_apply};
+use crate::session::Sessions;
 
 /// Size at which a batch is closed.
 const BATCH_BYTES: usize = 1 << 20;
@@ -76,7 +77,7 @@ enum State {
 
 fn may_run_early(sessions: &Sessions, entry: &Entry) -> bool {
     let Payload::Command(payload) = &entry.payload else { return false };
-    Command::decode(payload).is_some_and(|it| would_apply(sessions, &it))
+    Command::decode(payload).is_some_and(|it| sessions.table().would_apply(&it))
 }
 
 /// A command begins with the name of its function. Timers and the ends of effects count as one function.
@@ -171,6 +172,10 @@ impl Runner {
             (ROUNDS * self.round * situation.tick_ms).clamp(MIN_BUDGET_MS, MAX_BUDGET_MS);
         self.state = State::Running { seen, early_in, function: function.unwrap_or_default() };
         let entries = blob.finish().as_bytes().clone();
+        let since = |(function, pause): (Option<&str>, &Pause)| PausedSince {
+            function: function.map(str::to_owned),
+            since_ms: pause.since_ms,
+        };
         Some(Order::Run(Batch {
             first_index: first.0,
             entries,
@@ -178,6 +183,9 @@ impl Runner {
             budget_ms,
             paused: brakes.functions.keys().cloned().collect(),
             is_rolled_back: brakes.is_rolled_back,
+            pauses: brakes.pauses().map(since).collect(),
+            holds_effects: sessions.holds_effects(),
+            wants_deeds: false,
         }))
     }
 

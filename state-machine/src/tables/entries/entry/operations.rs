@@ -12,7 +12,7 @@ use crate::tables::sql::Failure;
 use crate::tables::work::workflows::{self, State, Workflow};
 use crate::tables::work::{self};
 
-fn refused(detail: impl Into<String>) -> CommandResult {
+pub(super) fn refused(detail: impl Into<String>) -> CommandResult {
     Refusal::new("Refused", detail).into_result()
 }
 
@@ -45,7 +45,7 @@ impl<M: Manner> Step<'_, M> {
             }
             (Action::Retry, State::Halted) => _ = self.retry(id, None)?,
             (Action::Park, _) => agent.park(id)?,
-            (Action::Drop, _) => agent.drop_workflow(id, keep_ms)?,
+            (Action::Drop, _) => self.drop_workflow(id, keep_ms)?,
             (Action::Cancel, _) => {
                 if !agent.cancel(id)? {
                     return Ok(refused(format!(
@@ -95,10 +95,12 @@ impl<M: Manner> Step<'_, M> {
         let (sql, at) = (&self.tables.sql, Position::of(id).filter(|at| work::timer_id(*at) == id));
         let has_failed = match at {
             Some(at) if fires && let Some(timer) = work::take(sql, at, false)? => {
-                if timer.workflow.is_none() && self.is_paused(&timer.name) {
-                    let reason =
-                        format!("{} is paused. The timer waits for `outrigger resume`", timer.name);
-                    timer.hold(sql, &timer.name, self.time_ms)?;
+                if let Some(pause) = self.pause_of(&timer)?.filter(|_| timer.workflow.is_none()) {
+                    let reason = format!(
+                        "{} is paused. The timer waits for `outrigger resume {pause}`",
+                        timer.name
+                    );
+                    timer.hold(sql, &pause, self.time_ms)?;
                     return Ok(refused(reason));
                 }
                 usize::from(self.run_task(timer)?) + self.wake_workflows()? > 0

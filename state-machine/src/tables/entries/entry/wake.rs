@@ -15,6 +15,7 @@ use serde_json::value::RawValue;
 use super::{Manner, Plans, Step};
 use crate::tables::sql::Failure;
 use crate::tables::work::numbers::Ending;
+use crate::tables::work::origins::{self, OfWorkflow, Paused};
 use crate::tables::work::workflows::{self, Next, Outcome, Refused, Unfit, Workflow};
 use crate::tables::work::{self, End, Kind, Run, Sizes, Task};
 
@@ -55,7 +56,7 @@ enum Halt {
     Waits,
     /// It could go on, but not in this entry.
     Later,
-    /// An operator has paused this function.
+    /// An operator has paused this function, or this version.
     Paused(String),
     Fails(String),
 }
@@ -150,6 +151,12 @@ impl<M: Manner> Step<'_, M> {
                 break Halt::Waits;
             };
             if name.replace(its_name.clone()).is_none() {
+                let sql = &self.tables.sql;
+                let OfWorkflow { began, moved, origin } = OfWorkflow::read(sql, id)?;
+                if let Some(span) = Paused::read(sql)?.holding(&[began, Some(moved), origin]) {
+                    break Halt::Paused(span.pause());
+                }
+                self.origin = origins::passed_on(sql, moved, origin)?;
                 self.agent().note_move(id)?;
             }
             if self.is_paused(&its_name) {

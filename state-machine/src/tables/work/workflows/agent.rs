@@ -29,6 +29,8 @@ pub(crate) struct Agent<'a> {
     pub(crate) sql: &'a Sql,
     pub(crate) index: u64,
     pub(crate) time_ms: u64,
+    /// Of the effects and workflows that it begins. See [`origins`](work::origins).
+    pub(crate) origin: Option<u64>,
     /// Of the next timer, effect or message of the entry.
     pub(crate) number: &'a mut u64,
     /// Gets the workflows that may be able to go on.
@@ -317,7 +319,10 @@ impl Agent<'_> {
         cause: &str,
         parent: Option<(&str, u32)>,
     ) -> Result<bool> {
-        let insert = if self.sql.has_editions() {
+        let insert = if self.sql.has_origins() {
+            "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args, edition, began, origin) \
+             SELECT ?1, ?2, 'running', ?3, ?4, ?5, ?6, ?7, ?8, edition, ?3, ?9 FROM outrigger_facts"
+        } else if self.sql.has_editions() {
             "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args, edition) \
              SELECT ?, ?, 'running', ?, ?, ?, ?, ?, ?, edition FROM outrigger_facts"
         } else {
@@ -333,8 +338,10 @@ impl Agent<'_> {
             parent,
             step,
             cause,
-            args.get()
+            args.get(),
+            self.origin.map(u64::cast_signed)
         ];
+        let values = if self.sql.has_origins() { values } else { &values[..8] };
         let is_new = self.sql.change(insert, values)? > 0;
         self.woken.extend(is_new.then(|| id.to_owned()));
         Ok(is_new)
@@ -342,7 +349,12 @@ impl Agent<'_> {
 
     /// A later proof must look at this workflow again.
     pub(crate) fn note_move(&mut self, id: &str) -> Result<()> {
-        let update = "UPDATE outrigger_workflows SET moved = ?1 WHERE id = ?2 AND moved <> ?1";
+        let update = if self.sql.has_origins() {
+            "UPDATE outrigger_workflows SET moved = ?1, \
+             origin = CASE WHEN moved < (SELECT max(first) FROM outrigger_versions) THEN moved ELSE origin END WHERE id = ?2 AND moved <> ?1"
+        } else {
+            "UPDATE outrigger_workflows SET moved = ?1 WHERE id = ?2 AND moved <> ?1"
+        };
         self.sql.change(update, params![self.index.cast_signed(), id]).map(drop)
     }
 
@@ -503,6 +515,7 @@ impl Agent<'_> {
                     then: step.then.as_deref(),
                     id: Some(&cause),
                     step: Some((id, number)),
+                    origin: self.origin,
                 };
                 work::add_effect(self.sql, at, &effect)
                     .map(|()| Some(work::effect_id(0, at, Some(&cause))))

@@ -1,0 +1,212 @@
+//! Compares what two versions do at the same entry: their rows, timers, effects, workflows and messages.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use protocol::internal::deeds::{Deeds, Fields, KEY_ID, Kind};
+use serde_json::Value;
+
+use super::differences::one_line;
+
+const MAX_SHOWN: usize = 10;
+/// Besides those that differ, an example shows so many fields.
+const FIELDS_OF_CONTEXT: usize = 4;
+
+/// A table, a function, or the type of a message.
+type Subject = (Kind, String);
+
+/// The entries at which the versions do other things.
+#[derive(Default)]
+pub(super) struct OtherDeeds {
+    groups: BTreeMap<Subject, Group>,
+    /// The effects that get another key or none, each with an entry.
+    rekeyed: BTreeMap<String, u64>,
+    /// A sentence for each schedule that is new, or has another rule.
+    schedules: Vec<String>,
+    removed_schedules: Vec<String>,
+}
+
+#[derive(Default)]
+struct Group {
+    count: usize,
+    /// The newest entry, and its text.
+    example: (u64, String),
+}
+
+/// Sorted, so that the order of the statements does not count.
+type Items = Vec<String>;
+
+fn by_subject(deeds: &Deeds) -> BTreeMap<Subject, Vec<&Fields>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for deed in &deeds.all {
+        all.entry((deed.kind, deed.name.clone())).or_default().push(&deed.fields);
+    }
+    all
+}
+
+fn names_in<'a>(all: &[&'a Fields]) -> BTreeSet<&'a String> {
+    all.iter().flat_map(|fields| fields.keys()).collect()
+}
+
+fn items(all: &[&Fields], names: &BTreeSet<&String>) -> Items {
+    let text = |fields: &&Fields| {
+        let kept = fields.iter().filter(|(name, _)| names.contains(name));
+        Value::Object(kept.map(|(name, value)| (name.clone(), value.clone())).collect()).to_string()
+    };
+    let mut items: Items = all.iter().map(text).collect();
+    items.sort_unstable();
+    items
+}
+
+/// Returns those of `own` that `other` lacks.
+fn only_in<'a>(own: &'a Items, other: &Items) -> Vec<&'a String> {
+    let mut other = other.iter().peekable();
+    let is_missing = |item: &&String| {
+        while other.next_if(|it| it < item).is_some() {}
+        other.next_if(|it| it == item).is_none()
+    };
+    own.iter().filter(is_missing).collect()
+}
+
+/// Returns the lines `old:` and `new:`, unless the new version differs only where two runs of the old one do.
+fn difference(kind: Kind, [old, again, new]: [&[&Fields]; 3]) -> Option<String> {
+    if old.len() != again.len() {
+        return None;
+    }
+
+    let mut names = &names_in(old) | &names_in(new);
+    if kind == Kind::Row && !old.is_empty() && !new.is_empty() {
+        // A migration has added or dropped the other columns.
+        let common = &names_in(old) & &names_in(new);
+        names.retain(|name| common.contains(name) || name.starts_with('('));
+    }
+    names.retain(|name| {
+        let alone = BTreeSet::from([*name]);
+        items(old, &alone) == items(again, &alone)
+    });
+
+    let [old_items, again_items, new_items] = [old, again, new].map(|all| items(all, &names));
+    if new_items == old_items || old_items != again_items {
+        return None;
+    }
+    let [lost, gained] = [only_in(&old_items, &new_items), only_in(&new_items, &old_items)];
+    Some(format!(
+        "    old: {}\n    new: {}\n",
+        in_words(&lost, gained.first().copied(), old.len()),
+        in_words(&gained, lost.first().copied(), new.len())
+    ))
+}
+
+/// Shows the first of these items, beginning with the fields in which the `other` one differs.
+fn in_words(own: &[&String], other: Option<&String>, count: usize) -> String {
+    let Some(first) = own.first() else {
+        return if count == 0 {
+            "none".to_owned()
+        } else {
+            format!("{count}, which the other version has, too")
+        };
+    };
+    let read = |item: &str| serde_json::from_str::<Fields>(item).unwrap_or_default();
+    let other = other.map(|item| read(item)).unwrap_or_default();
+
+    let (differing, equal): (Vec<_>, Vec<_>) =
+        read(first).into_iter().partition(|(name, value)| other.get(name) != Some(value));
+    let shown = differing.into_iter().chain(equal.into_iter().take(FIELDS_OF_CONTEXT));
+    let fields: Vec<_> = shown
+        .map(|(name, value)| format!("{}={value}", name.trim_start_matches("args.")))
+        .collect();
+    let more = if own.len() > 1 { format!(" (and {} more)", own.len() - 1) } else { String::new() };
+    one_line(fields.join(" ").as_bytes()) + &more
+}
+
+/// Whether an effect has lost the id of its key, and one with another id has come in its place.
+fn is_rekeyed([old, again, new]: [&[&Fields]; 3]) -> bool {
+    let ids = |all: &[&Fields]| -> BTreeSet<_> {
+        let planned = all.iter().filter(|fields| !fields.keys().any(|name| name.starts_with('(')));
+        planned.map(|fields| fields.get(KEY_ID).map(Value::to_string)).collect()
+    };
+    let [old, again, new] = [old, again, new].map(ids);
+    let is_lost = |id: &Option<String>| id.is_some() && again.contains(id) && !new.contains(id);
+    old.iter().any(is_lost) && !new.is_subset(&old)
+}
+
+impl OtherDeeds {
+    /// Takes two runs of the old version. Where they differ, the new version may do anything.
+    pub(super) fn add(&mut self, index: u64, what: &[u8], all @ [old, _, new]: [&Deeds; 3]) {
+        if old.fired.iter().any(|name| !new.schedules.contains_key(name)) {
+            return;
+        }
+
+        let all = all.map(by_subject);
+        for subject @ (kind, name) in all[0].keys().chain(all[2].keys()).collect::<BTreeSet<_>>() {
+            let runs = all.each_ref().map(|run| run.get(subject).map_or(&[][..], Vec::as_slice));
+            if *kind == Kind::Effect && is_rekeyed(runs) {
+                self.rekeyed.insert(name.clone(), index);
+            }
+            let Some(lines) = difference(*kind, runs) else { continue };
+
+            let group = self.groups.entry(subject.clone()).or_default();
+            group.count += 1;
+            if index > group.example.0 {
+                group.example = (index, format!("entry {index}: {}\n{lines}", one_line(what)));
+            }
+        }
+    }
+
+    pub(super) fn note_schedules(&mut self, old: &Deeds, new: &Deeds) {
+        for (name, rule) in &new.schedules {
+            match old.schedules.get(name) {
+                Some(was) if was == rule => {}
+                Some(was) => self.schedules.push(format!(
+                    "The schedule {name} has the rule {rule:?} in place of {was:?}."
+                )),
+                None => self
+                    .schedules
+                    .push(format!("The schedule {name} is new, with the rule {rule:?}.")),
+            }
+        }
+        let removed = old.schedules.keys().filter(|name| !new.schedules.contains_key(*name));
+        self.removed_schedules = removed.cloned().collect();
+    }
+
+    /// A schedule that is removed is none: nobody deletes a function by mistake.
+    pub(super) fn has_difference(&self) -> bool {
+        !self.groups.is_empty() || !self.schedules.is_empty()
+    }
+
+    /// Returns the effects whose receivers would take a repetition for a new request.
+    pub(super) fn rekeyed(&self) -> Option<String> {
+        let all: Vec<_> =
+            self.rekeyed.iter().map(|(name, index)| format!("{name} (entry {index})")).collect();
+        (!all.is_empty()).then(|| all.join(", "))
+    }
+}
+
+impl fmt::Display for OtherDeeds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for ((kind, name), Group { count, example }) in self.groups.iter().take(MAX_SHOWN) {
+            let (of_many, of_one, what) = match kind {
+                Kind::Effect => ("plan", "plans", "other effects"),
+                Kind::Row => ("write", "writes", "other rows to"),
+                Kind::Timer => ("set", "sets", "other timers"),
+                Kind::Workflow => ("start or end", "starts or ends", "other workflows"),
+                Kind::Message => ("send", "sends", "other messages"),
+            };
+            let entries = if *count == 1 {
+                format!("1 entry {of_one}")
+            } else {
+                format!("{count} entries {of_many}")
+            };
+            write!(f, "{entries} {what} {}, such as {}", one_line(name.as_bytes()), example.1)?;
+        }
+
+        let rest: Vec<_> = self.groups.keys().skip(MAX_SHOWN).map(|(_, name)| &**name).collect();
+        if !rest.is_empty() {
+            writeln!(f, "These differ, too: {}", one_line(rest.join(", ").as_bytes()))?;
+        }
+        self.schedules.iter().try_for_each(|line| writeln!(f, "{line}"))?;
+        self.removed_schedules.iter().try_for_each(|name| {
+            writeln!(f, "The schedule {name} is removed. That drops a run of it that is paused, or has failed.")
+        })
+    }
+}
