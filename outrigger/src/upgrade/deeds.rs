@@ -11,6 +11,8 @@ use super::differences::one_line;
 const MAX_SHOWN: usize = 10;
 /// Besides those that differ, an example shows so many fields.
 const FIELDS_OF_CONTEXT: usize = 4;
+/// Stands for a value that two runs of the old version do not share.
+const RANDOM: &str = "(another value)";
 
 /// A table, a function, or the type of a message.
 type Subject = (Kind, String);
@@ -48,14 +50,29 @@ fn names_in<'a>(all: &[&'a Fields]) -> BTreeSet<&'a String> {
     all.iter().flat_map(|fields| fields.keys()).collect()
 }
 
-fn items(all: &[&Fields], names: &BTreeSet<&String>) -> Items {
-    let text = |fields: &&Fields| {
-        let kept = fields.iter().filter(|(name, _)| names.contains(name));
-        Value::Object(kept.map(|(name, value)| (name.clone(), value.clone())).collect()).to_string()
+/// The fields that are compared. One that is partly random has the values that are not.
+type Compared<'a> = BTreeMap<&'a String, Option<BTreeSet<String>>>;
+
+fn items(all: &[&Fields], compared: &Compared<'_>) -> Items {
+    let field = |(name, value): (&String, &Value)| {
+        let is_random =
+            compared.get(name)?.as_ref().is_some_and(|steady| !steady.contains(&value.to_string()));
+        Some((name.clone(), if is_random { RANDOM.into() } else { value.clone() }))
     };
+    let text =
+        |fields: &&Fields| Value::Object(fields.iter().filter_map(field).collect()).to_string();
     let mut items: Items = all.iter().map(text).collect();
     items.sort_unstable();
     items
+}
+
+/// Returns how far a field can be compared, by two runs of the old version.
+fn steady_part<'a>(name: &'a String, runs: [&[&Fields]; 2]) -> Compared<'a> {
+    let [old, again] = runs.map(|all| -> BTreeSet<_> {
+        all.iter().filter_map(|fields| fields.get(name)).map(Value::to_string).collect()
+    });
+    let ways = [None, Some(&old & &again)].map(|steady| Compared::from([(name, steady)]));
+    ways.into_iter().find(|way| items(runs[0], way) == items(runs[1], way)).unwrap_or_default()
 }
 
 /// Returns those of `own` that `other` lacks.
@@ -80,12 +97,9 @@ fn difference(kind: Kind, [old, again, new]: [&[&Fields]; 3]) -> Option<String> 
         let common = &names_in(old) & &names_in(new);
         names.retain(|name| common.contains(name) || name.starts_with('('));
     }
-    names.retain(|name| {
-        let alone = BTreeSet::from([*name]);
-        items(old, &alone) == items(again, &alone)
-    });
+    let compared = names.into_iter().flat_map(|name| steady_part(name, [old, again])).collect();
 
-    let [old_items, again_items, new_items] = [old, again, new].map(|all| items(all, &names));
+    let [old_items, again_items, new_items] = [old, again, new].map(|all| items(all, &compared));
     if new_items == old_items || old_items != again_items {
         return None;
     }
@@ -127,7 +141,9 @@ fn is_rekeyed([old, again, new]: [&[&Fields]; 3]) -> bool {
     };
     let [old, again, new] = [old, again, new].map(ids);
     let is_lost = |id: &Option<String>| id.is_some() && again.contains(id) && !new.contains(id);
-    old.iter().any(is_lost) && !new.is_subset(&old)
+    // A key that is made of a random id has no id to lose.
+    let has_lost_key = !old.is_empty() && !old.contains(&None) && new.contains(&None);
+    has_lost_key || old.iter().any(is_lost) && !new.is_subset(&old)
 }
 
 impl OtherDeeds {
@@ -208,5 +224,24 @@ impl fmt::Display for OtherDeeds {
         self.removed_schedules.iter().try_for_each(|name| {
             writeln!(f, "The schedule {name} is removed. That drops a run of it that is paused, or has failed.")
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn random_value_of_one_row_hides_no_change_of_another() {
+        let rows =
+            |cents: [u64; 2]| cents.map(|cents| Fields::from([("cents".to_owned(), json!(cents))]));
+        let differs = |new| {
+            let runs = [rows([900, 1]), rows([900, 2]), rows(new)];
+            let [old, again, new] = runs.each_ref().map(<[_; 2]>::each_ref);
+            difference(Kind::Row, [&old, &again, &new]).is_some()
+        };
+        assert_eq!([[3, 900], [90_000, 3]].map(differs), [false, true]);
     }
 }
