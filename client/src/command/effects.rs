@@ -11,6 +11,7 @@ use protocol::internal::edits::{Bulk, MAX_SELECTED};
 use protocol::internal::functions::Functions;
 use protocol::internal::later_effects::LaterEffect;
 use protocol::internal::shortened;
+use protocol::machine::agenda::Position;
 use protocol::machine::failure::one_line;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -110,7 +111,12 @@ pub(super) async fn run(
             ));
         }
     };
-    let answer = ask(client, &request).await?;
+    let answer = match (ask(client, &request).await, &request) {
+        (Err(unknown), EffectsRequest::Drop(id)) => {
+            return drop_paused(client, id).await.ok_or(unknown);
+        }
+        (answer, _) => answer?,
+    };
     let mut json = json!(answer.status);
     let functions = own_tables::functions(client).await.filter(|_| request == EffectsRequest::List);
     let ids = answer.effects.iter().map(|effect| &effect.summary.id);
@@ -144,6 +150,20 @@ pub(super) async fn run(
     }));
     lines.extend(brakes.warnings(protocol::wall_clock_ms()));
     Ok(Report::new(lines.join("\n"), json))
+}
+
+/// The leader does not list the effects of a paused version, but its tables have them.
+async fn drop_paused(client: &Client, id: &str) -> Option<Report> {
+    let at = Position::of(id)?;
+    own_tables::functions(client).await.filter(|it| !it.paused_versions.is_empty())?;
+    let sql = "SELECT 1 FROM outrigger_effects WHERE entry = ? AND number = ? AND instr(entry || '-' || number || '-' || id, ?) = 1";
+    own_tables::select::<Value>(client, sql, json!([at.0, at.1, id])).await.ok()?.pop()?;
+
+    let handled = selection::many(client, Bulk::DropEffects, vec![id.to_owned()]).await.ok()?;
+    let text = format!(
+        "Success! {id} is dropped. Its version is paused, so no outcome function runs, and its workflow is parked"
+    );
+    (!handled.done.is_empty()).then(|| Report::new(text, json!(handled)))
 }
 
 async fn free_keys(client: &Client, ids: &[String]) -> Result<Report, CliError> {

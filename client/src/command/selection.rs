@@ -47,20 +47,44 @@ impl FromStr for Meant {
     }
 }
 
-/// The three lists, in the order in which a drop takes them.
+/// The lists, in the order in which a drop takes them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum List {
     Workflows,
     Effects,
     Timers,
+    /// The effects of dropped workflows that have succeeded. Whoever begins those again must know them.
+    Sent,
 }
+
+/// The open children, the open effects, and the effects that have succeeded, of the workflows whose ids are `?1`.
+const BELONGINGS: [(List, &str); 3] = [
+    (
+        List::Workflows,
+        "SELECT w.id, w.name, w.args FROM json_each(?1) j CROSS JOIN outrigger_steps s ON s.workflow = j.value \
+         CROSS JOIN outrigger_workflows w ON w.id = s.link WHERE s.kind = 'child' AND s.ended_ms IS NULL AND w.ended_ms IS NULL",
+    ),
+    (
+        List::Effects,
+        "SELECT link AS id, name, args FROM json_each(?1) j CROSS JOIN outrigger_steps s ON s.workflow = j.value \
+         WHERE kind = 'effect' AND ended_ms IS NULL AND link IS NOT NULL",
+    ),
+    (
+        List::Sent,
+        "SELECT link AS id, name, args FROM json_each(?1) j CROSS JOIN outrigger_steps s ON s.workflow = j.value \
+         WHERE kind = 'effect' AND s.value IS NOT NULL",
+    ),
+];
+/// A workflow whose child a version has continued counts as continued, too.
+const PARENTS: &str = "SELECT DISTINCT p.id, p.name, p.args FROM json_each(?1) j CROSS JOIN outrigger_workflows w ON w.id = j.value \
+                       CROSS JOIN outrigger_workflows p ON p.id = w.parent WHERE p.ended_ms IS NULL";
 
 const LISTS: [List; 3] = [List::Workflows, List::Effects, List::Timers];
 
 impl List {
     fn word(self) -> &'static str {
-        ["workflows", "effects", "timers"][self as usize]
+        ["workflows", "effects", "timers", "sent already"][self as usize]
     }
 }
 
@@ -71,6 +95,8 @@ struct Item {
     name: String,
     args: String,
 }
+
+type Work = BTreeMap<List, Vec<Item>>;
 
 /// Arguments of `drop`.
 #[derive(Args, Debug)]
@@ -98,11 +124,12 @@ fn is_of_version(column: &str) -> String {
 
 /// Returns SQL that holds for the workflows of the version `?1`.
 pub(super) fn workflows_of_version(with_continued: bool) -> String {
-    let [began, moved, origin] = ["began", "moved", "origin"].map(is_of_version);
+    let [began, moved] = ["began", "moved"].map(is_of_version);
+    let begun = format!("{began} OR instr(origins, ?1) IS TRUE");
     if with_continued {
-        format!("({began} OR {moved} OR {origin})")
+        format!("({begun} OR {moved} OR instr(continued, ?1) IS TRUE)")
     } else {
-        format!("({began} OR origin < began AND {origin})")
+        format!("({begun})")
     }
 }
 
@@ -159,16 +186,18 @@ impl<'a> Selection<'a> {
 
     /// Returns the table and the condition, which takes [`Self::values`].
     fn source(&self, list: List) -> String {
-        let [entry, origin] = ["entry", "origin"].map(is_of_version);
+        let entry = is_of_version("entry");
         let source = match list {
             List::Workflows => format!(
                 "outrigger_workflows WHERE {} AND {}",
                 self.of_workflows,
                 workflows_of_version(self.with_continued)
             ),
-            List::Effects => format!("outrigger_effects WHERE ({entry} OR {origin})"),
-            List::Timers => format!(
-                "outrigger_work WHERE coalesce(rule, workflow, is_of_schedule) IS NULL AND ({entry} OR {origin})"
+            List::Effects => format!("outrigger_effects WHERE ({entry} OR instr(origins, ?1))"),
+            // The outcome of an effect that has succeeded stays, so that the tables learn of it.
+            List::Timers | List::Sent => format!(
+                "outrigger_work WHERE coalesce(workflow, outcome ->> 'result') IS NULL \
+                 AND (coalesce(rule, is_of_schedule) IS NULL AND {entry} OR instr(origins, ?1))"
             ),
         };
         format!("{source} AND (?2 = '[]' OR name IN (SELECT value FROM json_each(?2)))")
@@ -221,30 +250,61 @@ impl<'a> Selection<'a> {
         Ok(select::<[u64; 1]>(self.client, &sql, self.values().into()).await?.concat().iter().sum())
     }
 
-    /// Returns the items that it has acted on, and adds the effects that their receiver may know.
-    async fn act(
-        &self,
-        list: List,
-        action: Bulk,
-        maybe_sent: &mut Vec<String>,
-    ) -> Result<Vec<Item>, CliError> {
-        let mut all = self.all(list).await?;
-        let mut done = BTreeSet::new();
-        for part in all.chunks(MAX_SELECTED) {
-            let ids = part.iter().map(|item| item.id.clone()).collect();
-            let handled = many(self.client, action, ids).await?;
-            done.extend(handled.done);
-            maybe_sent.extend(handled.maybe_sent);
+    /// Returns what a drop takes: the selection, and what goes with its workflows.
+    async fn plan(&self) -> Result<Work, CliError> {
+        let mut work = Work::new();
+        for list in LISTS {
+            work.insert(list, self.all(list).await?);
         }
-        // A child has been dropped with its parent.
-        all.retain(|item| action == Bulk::DropWorkflows || done.contains(&item.id));
+
+        let mut seen: BTreeSet<_> = work
+            .iter()
+            .flat_map(|(list, items)| items.iter().map(|item| (*list, item.id.clone())))
+            .collect();
+        let parents = self.with_continued.then_some((List::Workflows, PARENTS));
+        let mut done = 0;
+        while let Some(next) = work[&List::Workflows][done..].chunks(MAX_SELECTED).next() {
+            let ids = json!(next.iter().map(|item| &item.id).collect::<Vec<_>>()).to_string();
+            done += next.len();
+            for (list, rows) in BELONGINGS.into_iter().chain(parents) {
+                let mut found = self.related(rows, &ids).await?;
+                found.retain(|item| seen.insert((list, item.id.clone())));
+                work.entry(list).or_default().append(&mut found);
+            }
+        }
+        Ok(work)
+    }
+
+    /// Takes one of [`BELONGINGS`], and the ids of some workflows as JSON.
+    async fn related(&self, rows: &str, ids: &str) -> Result<Vec<Item>, CliError> {
+        let rows = format!("SELECT * FROM ({rows}) WHERE id > ?2");
+        let sql = own_tables::page(&rows, "id, name, args", "id", "octet_length(args) + 200");
+        let mut all = Vec::<Item>::new();
+        loop {
+            let page =
+                select(self.client, &sql, json!([ids, all.last().map_or("", |item| &item.id)]))
+                    .await?;
+            if page.is_empty() {
+                return Ok(all);
+            }
+            all.extend(page);
+        }
+    }
+
+    async fn act(&self, action: Bulk, items: &[Item]) -> Result<Handled, CliError> {
+        let mut all = Handled::default();
+        for part in items.chunks(MAX_SELECTED) {
+            let ids = part.iter().map(|item| item.id.clone()).collect();
+            let Handled { done, maybe_sent } = many(self.client, action, ids).await?;
+            all.done.extend(done);
+            all.maybe_sent.extend(maybe_sent);
+        }
         Ok(all)
     }
 
     /// For `workflows retry` and `workflows delete`. Returns their ids.
     pub(super) async fn act_on_workflows(&self, action: Bulk) -> Result<Vec<String>, CliError> {
-        let done = self.act(List::Workflows, action, &mut Vec::new()).await?;
-        Ok(done.into_iter().map(|item| item.id).collect())
+        Ok(self.act(action, &self.all(List::Workflows).await?).await?.done)
     }
 
     /// Returns lines about work that may be the version's, although it is not selected.
@@ -337,7 +397,7 @@ pub(super) async fn many(
 }
 
 /// Returns a line for each function, with its first item as an example.
-fn summary(work: &BTreeMap<List, Vec<Item>>) -> Option<String> {
+fn summary(work: &Work) -> Option<String> {
     let mut groups = BTreeMap::<_, (usize, &Item)>::new();
     for (list, items) in work {
         for item in items {
@@ -366,10 +426,7 @@ impl Drop {
         }
         let version = selection.version;
 
-        let mut work = BTreeMap::new();
-        for list in LISTS {
-            work.insert(list, selection.all(list).await?);
-        }
+        let work = selection.plan().await?;
         let text = summary(&work).map_or_else(
             || format!("No such work of version {version} waits"),
             |table| {
@@ -383,29 +440,31 @@ impl Drop {
 async fn drop_all(selection: &Selection<'_>) -> Result<Report, CliError> {
     let version = selection.version;
     let actions = [Bulk::DropWorkflows, Bulk::DropEffects, Bulk::DropTimers];
-    // The effects of a workflow go with it, but belong into the record.
-    let mut work = BTreeMap::from([(List::Effects, selection.all(List::Effects).await?)]);
+    let mut work = Work::new();
     let mut maybe_sent = Vec::new();
 
     let mut left = None;
     for _ in 0..ROUNDS {
+        let plan = selection.plan().await?;
         for (list, action) in LISTS.into_iter().zip(actions) {
-            let dropped = selection.act(list, action, &mut maybe_sent).await?;
-            work.entry(list).or_default().extend(dropped);
+            maybe_sent.extend(selection.act(action, &plan[&list]).await?.maybe_sent);
         }
+        for (list, items) in plan {
+            work.entry(list).or_default().extend(items);
+        }
+
         left = selection.counts().await?;
         if left.is_none() {
             break;
         }
     }
-    let mut seen = BTreeSet::new();
-    work.entry(List::Effects).or_default().retain(|item| seen.insert(item.id.clone()));
+    work.entry(List::Sent).or_default();
 
     let mut lines = vec![summary(&work).map_or_else(
         || format!("Nothing was changed: no such work of version {version} waits"),
         |table| {
             format!(
-                "{table}\n\nDropped this work. No outcome function and no compensation runs for it"
+                "{table}\n\nDropped this work, but for what was sent already. No outcome function and no compensation runs for it"
             )
         },
     )];
@@ -424,7 +483,8 @@ async fn drop_all(selection: &Selection<'_>) -> Result<Report, CliError> {
     };
     let parked = parked.count(List::Workflows).await?;
     lines.extend((parked > 0).then(|| {
-        format!("Parked workflows: {parked}. They ask for their effects again after `outrigger workflows retry --version {version} --continued`")
+        format!("Parked workflows: {parked}. After `outrigger workflows retry --version {version} --continued`, each asks for its dropped step again. \
+                 But if that was one of several steps of a wait, it has failed")
     }));
     lines.extend(left.iter().map(|left| {
         format!("The version keeps beginning work ({left}). Take it back, or run `outrigger pause --version {version}` first")

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use protocol::internal::deeds::{Deeds, Fields, KEY_ID, Kind};
-use serde_json::Value;
+use protocol::internal::deeds::{Deed, Deeds, Fields, KEY_ID, Kind};
+use serde_json::{Value, json};
 
 use super::differences::one_line;
 
@@ -26,6 +26,8 @@ pub(super) struct OtherDeeds {
     /// A sentence for each schedule that is new, or has another rule.
     schedules: Vec<String>,
     removed_schedules: Vec<String>,
+    /// The entries of which a version could not tell what they do.
+    pub(super) unknown: usize,
 }
 
 #[derive(Default)]
@@ -133,17 +135,43 @@ fn in_words(own: &[&String], other: Option<&String>, count: usize) -> String {
     one_line(fields.join(" ").as_bytes()) + &more
 }
 
-/// Whether an effect has lost the id of its key, and one with another id has come in its place.
-fn is_rekeyed([old, again, new]: [&[&Fields]; 3]) -> bool {
-    let ids = |all: &[&Fields]| -> BTreeSet<_> {
-        let planned = all.iter().filter(|fields| !fields.keys().any(|name| name.starts_with('(')));
-        planned.map(|fields| fields.get(KEY_ID).map(Value::to_string)).collect()
+/// Returns the effects that have lost the id of their key, while the same request goes out with another id.
+fn rekeyed<'a>([old, again, new]: [&'a Deeds; 3]) -> Vec<&'a String> {
+    let planned = |deeds: &'a Deeds| -> Vec<&'a Deed> {
+        let is_removed = |deed: &Deed| deed.fields.keys().any(|name| name.starts_with('('));
+        deeds.all.iter().filter(|deed| deed.kind == Kind::Effect && !is_removed(deed)).collect()
     };
-    let [old, again, new] = [old, again, new].map(ids);
-    let is_lost = |id: &Option<String>| id.is_some() && again.contains(id) && !new.contains(id);
-    // A key that is made of a random id has no id to lose.
-    let has_lost_key = !old.is_empty() && !old.contains(&None) && new.contains(&None);
-    has_lost_key || old.iter().any(is_lost) && !new.is_subset(&old)
+    let id = |deed: &'a Deed| deed.fields.get(KEY_ID).and_then(Value::as_str);
+    let arguments = |deed: &Deed| {
+        let all: Vec<_> = deed.fields.iter().filter(|(name, _)| name.starts_with("args")).collect();
+        json!(all).to_string()
+    };
+    let [old, again, new] = [old, again, new].map(planned);
+    let [old_ids, again_ids, new_ids] =
+        [&old, &again, &new].map(|all| all.iter().copied().filter_map(id).collect::<BTreeSet<_>>());
+
+    let gained: Vec<_> = new
+        .iter()
+        .copied()
+        .filter(|deed| id(deed).is_none_or(|id| !old_ids.contains(id)))
+        .collect();
+    let gained_arguments: BTreeSet<_> = gained.iter().copied().map(arguments).collect();
+    let without_key: BTreeSet<_> =
+        gained.iter().copied().filter(|deed| id(deed).is_none()).map(|deed| &deed.name).collect();
+    let is_only_one = |name: &String| {
+        [&old, &new, &gained]
+            .iter()
+            .all(|all| all.iter().filter(|deed| deed.name == *name).take(2).count() == 1)
+    };
+
+    let is_rekeyed = |deed: &&'a Deed| {
+        let Some(id) = id(deed) else { return false };
+        // A key that is made of a random id has no id to lose.
+        let is_lost = again_ids.contains(id) && !new_ids.contains(id);
+        without_key.contains(&deed.name)
+            || is_lost && (gained_arguments.contains(&arguments(deed)) || is_only_one(&deed.name))
+    };
+    old.iter().copied().filter(is_rekeyed).map(|deed| &deed.name).collect()
 }
 
 impl OtherDeeds {
@@ -153,12 +181,10 @@ impl OtherDeeds {
             return;
         }
 
+        self.rekeyed.extend(rekeyed(all).into_iter().map(|name| (name.clone(), index)));
         let all = all.map(by_subject);
-        for subject @ (kind, name) in all[0].keys().chain(all[2].keys()).collect::<BTreeSet<_>>() {
+        for subject @ (kind, _) in all[0].keys().chain(all[2].keys()).collect::<BTreeSet<_>>() {
             let runs = all.each_ref().map(|run| run.get(subject).map_or(&[][..], Vec::as_slice));
-            if *kind == Kind::Effect && is_rekeyed(runs) {
-                self.rekeyed.insert(name.clone(), index);
-            }
             let Some(lines) = difference(*kind, runs) else { continue };
 
             let group = self.groups.entry(subject.clone()).or_default();
@@ -187,7 +213,7 @@ impl OtherDeeds {
 
     /// A schedule that is removed is none: nobody deletes a function by mistake.
     pub(super) fn has_difference(&self) -> bool {
-        !self.groups.is_empty() || !self.schedules.is_empty()
+        !self.groups.is_empty() || !self.schedules.is_empty() || self.unknown > 0
     }
 
     /// Returns the effects whose receivers would take a repetition for a new request.
@@ -220,6 +246,13 @@ impl fmt::Display for OtherDeeds {
         if !rest.is_empty() {
             writeln!(f, "These differ, too: {}", one_line(rest.join(", ").as_bytes()))?;
         }
+        if self.unknown > 0 {
+            writeln!(
+                f,
+                "The dry run is incomplete: of {} entries, only the answers could be compared.",
+                self.unknown
+            )?;
+        }
         self.schedules.iter().try_for_each(|line| writeln!(f, "{line}"))?;
         self.removed_schedules.iter().try_for_each(|name| {
             writeln!(f, "The schedule {name} is removed. That drops a run of it that is paused, or has failed.")
@@ -229,8 +262,6 @@ impl fmt::Display for OtherDeeds {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

@@ -189,6 +189,11 @@ impl Findings {
                         b"a timer, an outcome or a workflow"
                     };
                     self.deeds.add(logged_at, what, [old, again, new]);
+                } else if [&first, &second]
+                    .iter()
+                    .all(|it| matches!(it.result, CommandResult::Done(_)))
+                {
+                    self.deeds.unknown += 1;
                 }
                 // The new version may be the repair for this very command.
                 if is_command

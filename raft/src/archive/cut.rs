@@ -100,8 +100,12 @@ mod tests {
         };
         let result = |indexes: &[u64]| {
             let runs = indexes.iter().map(|it| Run::new(*it, CommandResult::Skipped, Bytes::new()));
-            let ran =
-                Ran { last_index: indexes[indexes.len() - 1], runs: runs.collect(), setback: None };
+            let ran = Ran {
+                last_index: indexes[indexes.len() - 1],
+                runs: runs.collect(),
+                setback: None,
+                deeds: None,
+            };
             ResultPart::payloads(Index(4), ran).remove(0)
         };
         let [begin, command] = [Tagged::ResultsBegin {}.encode(), command.encode()];

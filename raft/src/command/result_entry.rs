@@ -118,7 +118,7 @@ mod tests {
 
     fn parts_of(index: u64, bytes: usize) -> (Vec<Run>, Vec<ResultPart>) {
         let runs = vec![Run::new(index, CommandResult::Done("r".into()), vec![7; bytes].into())];
-        let ran = Ran { last_index: index, runs: runs.clone(), setback: None };
+        let ran = Ran { last_index: index, runs: runs.clone(), setback: None, deeds: None };
         let payloads = ResultPart::payloads(Index(9), ran);
         for payload in &payloads {
             assert_eq!((Command::decode(payload), Tagged::decode(payload)), (None, None));
@@ -137,7 +137,8 @@ mod tests {
         ];
         let setback =
             Some(Setback { entry: 5, work: Some("w".into()), cause: 1, reason: "x".into() });
-        let payloads = ResultPart::payloads(Index(9), Ran { last_index: 4, runs, setback });
+        let payloads =
+            ResultPart::payloads(Index(9), Ran { last_index: 4, runs, setback, deeds: None });
         assert_eq!(protocol::hex::to_hex(&payloads.concat()), recorded);
     }
 

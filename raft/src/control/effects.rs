@@ -33,7 +33,9 @@ const SLOW_MS: u64 = 60 * 1_000;
 #[derive(Debug, Default)]
 pub(super) struct Effects {
     waiting: BTreeMap<Position, Tracked>,
-    /// The same by name.
+    /// Those that have had attempts, until the listing after [`Self::forget_idle`] finds them.
+    set_aside: BTreeMap<Position, Tracked>,
+    /// The waiting ones by name.
     queues: BTreeMap<String, Queue>,
     /// `None` for a program without tables.
     paces: Option<BTreeMap<String, Pace>>,
@@ -71,7 +73,7 @@ struct Queue {
     idle: BTreeSet<(u64, Position)>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Tracked {
     summary: Summary,
     attempts: u32,
@@ -106,9 +108,11 @@ impl Effects {
         }
         let queue = self.queues.entry(summary.name.clone()).or_default();
         queue.count += 1;
-        queue.idle.insert((now_ms, position));
-        self.waiting
-            .insert(position, Tracked { summary, attempts: 0, error: None, due_ms: now_ms });
+        let new = Tracked { summary, attempts: 0, error: None, due_ms: now_ms };
+        let tracked = self.set_aside.remove(&position).unwrap_or(new);
+        queue.idle.insert((tracked.due_ms, position));
+        self.failing.extend(tracked.error.is_some().then_some(position));
+        self.waiting.insert(position, tracked);
     }
 
     /// Returns from where to list again, because a name that had too many effects has room.
@@ -138,14 +142,21 @@ impl Effects {
         self.unlisted = Position::default();
     }
 
+    /// What no listing has found is dropped, or paused.
+    pub(super) fn end_listing(&mut self) {
+        self.set_aside.clear();
+    }
+
     pub(super) fn has_idle(&self) -> bool {
         self.queues.values().any(|queue| !queue.idle.is_empty())
     }
 
-    /// The next listing brings those back that still wait.
+    /// The next listing brings those back that still wait, with their attempts.
     pub(super) fn forget_idle(&mut self) {
         let idle = self.queues.values().flat_map(|queue| &queue.idle);
         for position in idle.map(|(_, position)| *position).collect::<Vec<_>>() {
+            let tried = self.waiting.get(&position).filter(|it| it.attempts > 0).cloned();
+            self.set_aside.extend(tried.map(|tracked| (position, tracked)));
             self.remove(position);
         }
         self.left_out.clear();

@@ -226,6 +226,9 @@ impl Timers {
             self.effects.add(position, summary, now_ms);
             self.list_from = self.effects.list_after(position);
         }
+        if self.is_listing && !self.is_list_stale {
+            self.effects.end_listing();
+        }
         for (position, attempt) in ended {
             self.effects.end(position, attempt, now_ms);
         }

@@ -198,7 +198,7 @@ mod tests {
     }
 
     fn up_to(last_index: u64) -> Ran {
-        Ran { last_index, runs: vec![Run::default()], setback: None }
+        Ran { last_index, runs: vec![Run::default()], setback: None, deeds: None }
     }
 
     #[test]

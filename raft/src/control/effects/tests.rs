@@ -122,7 +122,7 @@ fn outcome_waits_for_the_log_and_is_not_tried_again() {
 fn paced(names: &[&str], at_once: u32, interval_us: u64) -> Effects {
     let mut effects = with(names);
     let paces = [("charge".to_owned(), Pace { at_once, interval_us })].into();
-    effects.note_queues(Queues { paces, withdrawn: Vec::new() }, 0);
+    effects.note_queues(Queues { paces, withdrawn: Vec::new(), edits: 0 }, 0);
     effects
 }
 

@@ -104,7 +104,7 @@ pub(super) struct Step<'a, M> {
     place: u64,
     number: u64,
     /// Of the work that the present timer, outcome or workflow plans.
-    origin: Option<u64>,
+    origins: Option<String>,
     /// The workflows that can go on.
     woken: Vec<String>,
     budget: Budget,
@@ -138,7 +138,7 @@ impl<'a, M: Manner> Step<'a, M> {
             time_ms,
             place: 0,
             number: 0,
-            origin: None,
+            origins: None,
             woken: Vec::new(),
             budget: Budget::default(),
             writes,
@@ -159,7 +159,7 @@ impl<'a, M: Manner> Step<'a, M> {
         if self.tables.level >= EDITIONS_LEVEL {
             editions::follow(&self.tables.sql, self.tables.declaration.edition)?;
             if self.tables.level >= ORIGINS_LEVEL && !self.tables.sql.has_origins() {
-                origins::begin(&self.tables.sql, self.index)?;
+                origins::begin(&self.tables.sql, self.index, &self.tables.declaration)?;
             }
             self.follow_pauses(edit.as_ref())?;
         }
@@ -169,7 +169,7 @@ impl<'a, M: Manner> Step<'a, M> {
             self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
         }
         self.fire_timers()?;
-        self.origin = None;
+        self.origins = None;
         let caller = self.tables.callers.of(self.index).map(str::to_owned);
         let caller = caller.as_deref();
         let result = match (edit, &event) {
@@ -225,8 +225,15 @@ impl<'a, M: Manner> Step<'a, M> {
             return Ok(Some(task.name.clone()));
         }
         let paused = origins::Paused::read(&self.tables.sql)?;
-        let span = paused.holding(&[Some(task.at.0), task.origin]).filter(|_| !task.is_of_schedule);
-        Ok(span.map(origins::Span::pause))
+        Ok(paused.of_any(&self.versions_of(task)?).map(origins::Span::pause))
+    }
+
+    /// A schedule has no arguments, so a version owns its run only if that was due by its rule alone.
+    fn versions_of(&self, task: &Task) -> rusqlite::Result<String> {
+        if task.is_of_schedule {
+            return Ok(task.origins.clone().unwrap_or_default());
+        }
+        origins::of_work(&self.tables.sql, task.at.0, task.origins.as_deref())
     }
 
     fn agent(&mut self) -> Agent<'_> {
@@ -235,7 +242,7 @@ impl<'a, M: Manner> Step<'a, M> {
             sql: &self.tables.sql,
             index,
             time_ms,
-            origin: self.origin,
+            origins: self.origins.as_deref(),
             number: &mut self.number,
             woken: &mut self.woken,
         }
@@ -245,7 +252,11 @@ impl<'a, M: Manner> Step<'a, M> {
     fn new_run<'r>(&self, kind: Kind, name: &'r str, args: &'r RawValue) -> Run<'r> {
         // Nodes of lower levels name none.
         let level: Option<Level> = Some(self.tables.level).filter(|it| *it >= SOUND_TABLES);
-        Run { level, origin: self.origin, ..Run::new(kind, name, args, (self.index, self.time_ms)) }
+        Run {
+            level,
+            origins: self.origins.clone(),
+            ..Run::new(kind, name, args, (self.index, self.time_ms))
+        }
     }
 
     fn command(&mut self, command: &[u8], caller: Option<&str>) -> Result<CommandResult, M::Stop> {
@@ -356,9 +367,9 @@ impl<'a, M: Manner> Step<'a, M> {
                 work::take_due(&self.tables.sql, self.index, self.time_ms, self.budget.takes_any())?
         {
             let rule = self.tables.declaration.schedules.get(&timer.name).map(|it| &it.rule);
-            // An earlier version can have planned it. From level 14 on, a run that is due outlasts a new rule.
-            if timer.rule.is_none() || timer.rule.as_ref() == rule || self.tables.sql.has_origins()
-            {
+            // An earlier version can have planned it. A dry run compares its runs all the same.
+            let is_compared = rule.is_some() && self.tables.storage.is_scratch;
+            if timer.rule.is_none() || timer.rule.as_ref() == rule || is_compared {
                 failures += usize::from(self.run_task(timer)?) + self.wake_workflows()?;
             }
             fired += 1;
@@ -440,9 +451,7 @@ impl<'a, M: Manner> Step<'a, M> {
         } else if let Some(pause) = self.pause_of(&task)? {
             return Ok(task.hold(&self.tables.sql, &pause, self.time_ms).map(|()| false)?);
         }
-        // A schedule has no arguments, so it passes nothing on.
-        let origin = origins::passed_on(&self.tables.sql, task.at.0, task.origin)?;
-        self.origin = origin.filter(|_| !task.is_of_schedule);
+        self.origins = origins::passed_on(&self.tables.sql, &self.versions_of(&task)?)?;
         let (cluster, index, time_ms) = (self.tables.cluster, self.index, self.time_ms);
         let cause = task.find_cause(&self.tables.sql, time_ms)?;
         let outcome = task.after.as_ref().map(|(_, outcome)| &**outcome);

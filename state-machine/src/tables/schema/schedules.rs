@@ -167,8 +167,10 @@ pub(crate) fn follow(
 ) -> Result<()> {
     let rule = all.get(&plan.name).map(|it| &it.rule);
     if rule.is_some() && sql.has_origins() {
-        // A run that a pause holds was due, whatever the rule is now.
-        let update = "UPDATE outrigger_work SET rule = ?2 WHERE name = ?1 AND rule <> ?2 AND waits_for IS NOT NULL";
+        // A run that a pause holds was due, whatever the rule is now. But it belongs to the version of its rule, which may be wrong.
+        let update = "UPDATE outrigger_work SET rule = ?2, \
+                      origins = (SELECT version || ' ' FROM outrigger_versions WHERE first <= entry ORDER BY first DESC LIMIT 1) \
+                      WHERE name = ?1 AND rule <> ?2 AND waits_for IS NOT NULL";
         sql.change(update, params![plan.name, rule])?;
     }
     let outdated =

@@ -45,6 +45,7 @@ impl Pair {
                 budget: Duration::MAX,
                 free_bytes: self.free_bytes,
                 elapsed: &Duration::default,
+                wants_deeds: false,
             };
             let mut ran =
                 self.leader.tables.run_once(terms, std::slice::from_ref(&entry)).unwrap().0;

@@ -182,6 +182,7 @@ fn leader_whose_last_step_does_not_count_has_its_empty_tables_again() {
         budget: Duration::MAX,
         free_bytes: None,
         elapsed: &Duration::default,
+        wants_deeds: false,
     };
     let mut later = Entry::with_command(call(json!([
         "INSERT INTO customers (name) VALUES ('bob')",

@@ -32,6 +32,7 @@ fn run_with(node: &mut Node, given_up: &[Setback], commands: &[String]) -> Ran {
         budget: Duration::MAX,
         free_bytes: Some(0),
         elapsed: &Duration::default,
+        wants_deeds: false,
     };
     node.tables.run_once(terms, &entries).unwrap().0
 }
@@ -283,6 +284,7 @@ fn caught_error_of_a_statement_whose_table_is_gone_is_the_same_on_a_new_copy() {
             budget: Duration::MAX,
             free_bytes: None,
             elapsed: &Duration::default,
+            wants_deeds: false,
         };
         let ran = leader.tables.run_once(terms, &entry).unwrap().0;
         copy.tables.sql.db.flush_prepared_statement_cache();
@@ -320,7 +322,10 @@ fn recorded_writes_give_their_rows() {
         protocol::hex::from_hex(&recorded).unwrap(),
     );
     let mut copy = copy();
-    assert_eq!(commit(&mut copy, &Ran { last_index: 1, runs: vec![run], setback: None }), None);
+    assert_eq!(
+        commit(&mut copy, &Ran { last_index: 1, runs: vec![run], setback: None, deeds: None }),
+        None
+    );
     assert_eq!(rows(&copy), "-1 0.5 x y 1E79F9D985E7A59D7CABC51DB746E673 2026-01-01 12:00:00");
     assert_eq!(copy.tables.agenda().wake_at_ms, Some(NOON_MS + 5));
 }

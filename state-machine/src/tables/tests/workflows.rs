@@ -59,6 +59,7 @@ fn run_entry(node: &mut Node, rules: &dyn Rules, mut entry: Entry) -> Ran {
         budget: Duration::MAX,
         free_bytes: None,
         elapsed: &Duration::default,
+        wants_deeds: false,
     };
     node.tables.run_once(terms, &[entry]).unwrap().0
 }

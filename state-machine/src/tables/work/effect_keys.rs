@@ -47,10 +47,16 @@ pub(super) fn claim(
                      (SELECT id FROM outrigger_effect_keys WHERE end_ms <= ? ORDER BY end_ms, id LIMIT 4)";
         sql.change(ended, params![now_ms])?;
         let end_ms = now_ms + LIFE_DAYS * 24 * 60 * 60 * 1000;
-        sql.change(
-            "REPLACE INTO outrigger_effect_keys VALUES (?, ?, ?)",
-            params![id, hash, end_ms],
-        )?;
+        if sql.has_origins() {
+            let insert = "INSERT INTO outrigger_effect_keys VALUES (?1, ?2, ?3, ?4) ON CONFLICT (id) DO UPDATE \
+                          SET args_hash = ?2, end_ms = ?3, first_ms = CASE WHEN end_ms > ?4 THEN first_ms ELSE ?4 END";
+            sql.change(insert, params![id, hash, end_ms, now_ms])?;
+        } else {
+            sql.change(
+                "REPLACE INTO outrigger_effect_keys VALUES (?, ?, ?)",
+                params![id, hash, end_ms],
+            )?;
+        }
         Ok(true)
     };
     if store().map_err(Failure::Machine)? {
@@ -66,6 +72,12 @@ pub(super) fn claim(
         "an effect {name} with other arguments has had this key within {LIFE_DAYS} days, so its receiver would drop this one. \
          Let the key tell the two apart{way_out}"
     )))
+}
+
+/// Returns when an effect has first had the key behind this id. Before level 14, that was not noted.
+pub(crate) fn first_use_ms(sql: &Sql, id: &str) -> Result<Option<u64>> {
+    let select = "SELECT coalesce(first_ms, 0) FROM outrigger_effect_keys WHERE id = ?";
+    sql.own(select)?.query_one([id], |row| super::number_at(row, 0)).optional()
 }
 
 /// Lets the key behind this id have other arguments. Returns whether it was taken.

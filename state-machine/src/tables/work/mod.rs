@@ -98,7 +98,7 @@ pub(super) struct Task {
     /// The workflow that it wakes in place of a function, and the step whose time is then over.
     pub(super) workflow: Option<(String, Option<u32>)>,
     /// See [`origins`].
-    pub(super) origin: Option<u64>,
+    pub(super) origins: Option<String>,
     /// Unlike `rule`, it outlasts a failure.
     pub(super) is_of_schedule: bool,
 }
@@ -139,7 +139,7 @@ pub(super) struct NewEffect<'a> {
     pub(super) id: Option<&'a str>,
     /// The workflow and the step that wait for it.
     pub(super) step: Option<(&'a str, u32)>,
-    pub(super) origin: Option<u64>,
+    pub(super) origins: Option<&'a str>,
 }
 
 pub(super) fn timer_id(Position(entry, number): Position) -> String {
@@ -178,7 +178,7 @@ impl Task {
             at_ms: None,
             cause: None,
             workflow: None,
-            origin: None,
+            origins: None,
             is_of_schedule: false,
         }
     }
@@ -203,7 +203,7 @@ impl Task {
             at_ms: row.get(4)?,
             cause: newer(row, 12)?,
             workflow: step_at(row, 13)?,
-            origin: origins::entry_at(row, 17)?,
+            origins: newer(row, 17)?,
             is_of_schedule: rule.is_some() || newer::<bool>(row, 18)?.is_some(),
             rule,
         })
@@ -303,19 +303,21 @@ impl Task {
                 params![self.cause, self.workflow.as_ref().map(|it| &it.0), entry, number],
             )?;
         }
-        self.keep_origin(sql)
+        self.keep_origins(sql)
     }
 
     /// Completes a row that was put back.
-    fn keep_origin(&self, sql: &Sql) -> Result<()> {
-        if !sql.has_origins() || self.origin.is_none() && !self.is_of_schedule {
+    fn keep_origins(&self, sql: &Sql) -> Result<()> {
+        if !sql.has_origins() || self.origins.is_none() && !self.is_of_schedule {
             return Ok(());
         }
         let [entry, number] = key(self.at);
-        let update = "UPDATE outrigger_work SET origin = ?, is_of_schedule = ? WHERE entry = ? AND number = ?";
-        let origin = self.origin.map(u64::cast_signed);
-        sql.change(update, params![origin, self.is_of_schedule.then_some(true), entry, number])
-            .map(drop)
+        let update = "UPDATE outrigger_work SET origins = ?, is_of_schedule = ? WHERE entry = ? AND number = ?";
+        sql.change(
+            update,
+            params![self.origins, self.is_of_schedule.then_some(true), entry, number],
+        )
+        .map(drop)
     }
 }
 
@@ -345,20 +347,12 @@ pub(super) fn add_timer(
     args: &RawValue,
     at_ms: u64,
     cause: Option<&str>,
-    origin: Option<u64>,
+    origins: Option<&str>,
 ) -> Result<()> {
     let [entry, number] = key(at);
-    if let Some(origin) = origin {
-        let insert = "INSERT INTO outrigger_work (entry, number, name, args, at_ms, cause, origin) VALUES (?, ?, ?, ?, ?, ?, ?)";
-        let values = params![
-            entry,
-            number,
-            name,
-            args.get(),
-            at_ms.cast_signed(),
-            cause,
-            origin.cast_signed()
-        ];
+    if origins.is_some() {
+        let insert = "INSERT INTO outrigger_work (entry, number, name, args, at_ms, cause, origins) VALUES (?, ?, ?, ?, ?, ?, ?)";
+        let values = params![entry, number, name, args.get(), at_ms.cast_signed(), cause, origins];
         return sql.change(insert, values).map(drop);
     } else if let Some(cause) = cause {
         let insert = "INSERT INTO outrigger_work (entry, number, name, args, at_ms, cause) VALUES (?, ?, ?, ?, ?, ?)";
@@ -494,7 +488,7 @@ pub(super) fn add_effect(sql: &Sql, at: Position, it: &NewEffect<'_>) -> Result<
         it.id,
         workflow,
         step,
-        it.origin.map(u64::cast_signed)
+        it.origins
     ];
     if sql.has_origins() {
         sql.change(
@@ -553,10 +547,10 @@ pub(super) fn effects(
             && let Some(row) = rows.next()?
         {
             let at = position_of(row)?;
-            if let Some(span) = paused.holding(&[Some(at.0)]) {
+            if let Some(span) = paused.at(at.0) {
                 from = Position(span.entries.end, 0);
                 continue 'spans;
-            } else if paused.holding(&[origins::entry_at(row, 12)?]).is_none() {
+            } else if paused.of_any(&newer::<String>(row, 12)?.unwrap_or_default()).is_none() {
                 let id = effect_id(cluster, at, newer::<String>(row, 8)?.as_deref());
                 all.push(Effect {
                     id,
@@ -657,8 +651,8 @@ pub(super) fn end_effect(sql: &Sql, at: Position, event: &Event) -> Result<Follo
     let outcome = serde_json::value::to_raw_value(&outcome).expect("strings can be encoded");
     let read = |row: &Row<'_>| {
         let (args, after, cause) = (json_at(row, 3)?, Some((row.get(2)?, outcome)), newer(row, 8)?);
-        let origin = origins::entry_at(row, 12)?;
-        let task = |name| Task { after, cause, origin, ..Task::new(at, name, args) };
+        let origins = newer(row, 12)?;
+        let task = |name| Task { after, cause, origins, ..Task::new(at, name, args) };
         Ok(Followers {
             outcome: row.get::<_, Option<String>>(7)?.map(task),
             step: step_at(row, 9)?,

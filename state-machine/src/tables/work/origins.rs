@@ -1,23 +1,37 @@
 //! Work knows its version, so that an operator can hold or drop what a bad one has begun.
 //!
 //! The entry of a timer, an effect or a workflow tells its version. But a wrong amount lives on in the work that follows from
-//! it, also when another version runs that. So such work has an *origin*, too: an entry of the version before.
+//! it, also when another version runs that. So such work has *origins*, too: the versions of its causes.
 
 use std::ops::Range;
 
-use rusqlite::{Result, Row, params};
+use rusqlite::{OptionalExtension, Result, Row, params};
 
 use super::{number_at, pauses};
+use crate::tables::schema::Declaration;
 use crate::tables::sql::Sql;
 
 /// Work of earlier versions can no longer be selected.
 const KEPT_SWITCHES: u32 = 32;
+/// The newest ones stay. A timer that sets itself again would collect all versions.
+const MAX_ORIGINS: usize = 8;
 
 /// Gives the tables what level 14 needs, as writes of the present entry.
-pub(crate) fn begin(sql: &Sql, index: u64) -> Result<()> {
+pub(crate) fn begin(sql: &Sql, index: u64, declaration: &Declaration) -> Result<()> {
     add_tables(sql)?;
     if let Some(journal) = sql.journal.borrow_mut().as_mut() {
         journal.writes.adds_origins = true;
+    }
+
+    // Until now, each failed run of a schedule was kept like a timer.
+    let update = "UPDATE outrigger_work SET is_of_schedule = 1 \
+                  WHERE failed_entry IS NOT NULL AND name = ? AND args = '{}' AND coalesce(effect, workflow) IS NULL";
+    let delete = "DELETE FROM outrigger_work WHERE failed_entry IS NOT NULL AND is_of_schedule AND name = ?1 AND (entry, number) < \
+                  (SELECT entry, number FROM outrigger_work WHERE failed_entry IS NOT NULL AND is_of_schedule AND name = ?1 \
+                  ORDER BY entry DESC, number DESC LIMIT 1)";
+    for name in declaration.schedules.keys() {
+        sql.change(update, params![name])?;
+        sql.change(delete, params![name])?;
     }
     note_switch(sql, index)
 }
@@ -39,44 +53,44 @@ pub(crate) fn note_switch(sql: &Sql, index: u64) -> Result<()> {
     sql.change(delete, params![KEPT_SWITCHES]).map(drop)
 }
 
-/// Returns the origin of the work that follows from the work of this entry and origin.
-pub(crate) fn passed_on(sql: &Sql, entry: u64, origin: Option<u64>) -> Result<Option<u64>> {
+/// Returns the versions of a timer, an effect or an outcome, in the form of origins.
+pub(crate) fn of_work(sql: &Sql, entry: u64, origins: Option<&str>) -> Result<String> {
     if !sql.has_origins() {
+        return Ok(String::new());
+    }
+    let select = "SELECT version || ' ' FROM outrigger_versions WHERE first <= ? ORDER BY first DESC LIMIT 1";
+    let own: Option<String> =
+        sql.own(select)?.query_one([entry.cast_signed()], |row| row.get(0)).optional()?;
+    Ok([origins.unwrap_or_default(), &own.unwrap_or_default()].concat())
+}
+
+/// The same for a workflow. The version that has begun it comes last, because it is the last that may be forgotten.
+pub(crate) fn of_workflow(sql: &Sql, id: &str) -> Result<String> {
+    if !sql.has_origins() {
+        return Ok(String::new());
+    }
+    let select = "SELECT coalesce(origins, '') || coalesce(continued, '') \
+                  || coalesce((SELECT version || ' ' FROM outrigger_versions WHERE first <= moved ORDER BY first DESC LIMIT 1), '') \
+                  || coalesce((SELECT version || ' ' FROM outrigger_versions WHERE first <= began ORDER BY first DESC LIMIT 1), '') \
+                  FROM outrigger_workflows WHERE id = ?";
+    sql.own(select)?.query_one([id], |row| row.get(0))
+}
+
+/// Returns the origins of the work that follows, at the present entry, from work of these versions.
+pub(crate) fn passed_on(sql: &Sql, versions: &str) -> Result<Option<String>> {
+    if versions.is_empty() {
         return Ok(None);
     }
-    let has_switched = sql
-        .own("SELECT 1 FROM outrigger_versions WHERE first > ?")?
-        .exists([entry.cast_signed()])?;
-    Ok(if has_switched { Some(entry) } else { origin })
-}
+    let select = "SELECT version FROM outrigger_versions ORDER BY first DESC LIMIT 1";
+    let running: String = sql.own(select)?.query_one([], |row| row.get(0))?;
 
-pub(super) fn entry_at(row: &Row<'_>, column: usize) -> Result<Option<u64>> {
-    Ok(super::newer::<i64>(row, column)?.map(i64::cast_unsigned))
-}
-
-/// The entries by which a workflow belongs to versions.
-#[derive(Default)]
-pub(crate) struct OfWorkflow {
-    pub(crate) began: Option<u64>,
-    pub(crate) moved: u64,
-    pub(crate) origin: Option<u64>,
-}
-
-impl OfWorkflow {
-    pub(crate) fn read(sql: &Sql, id: &str) -> Result<Self> {
-        if !sql.has_origins() {
-            return Ok(Self::default());
+    let mut kept = Vec::new();
+    for version in versions.split_whitespace().rev() {
+        if version != running && !kept.contains(&version) && kept.len() < MAX_ORIGINS {
+            kept.insert(0, version);
         }
-        let read = |row: &Row<'_>| {
-            Ok(Self {
-                began: entry_at(row, 0)?,
-                moved: number_at(row, 1)?,
-                origin: entry_at(row, 2)?,
-            })
-        };
-        sql.own("SELECT began, moved, origin FROM outrigger_workflows WHERE id = ?")?
-            .query_one([id], read)
     }
+    Ok((!kept.is_empty()).then(|| kept.join(" ") + " "))
 }
 
 /// The versions whose work is paused.
@@ -106,17 +120,20 @@ impl Paused {
         let select = "SELECT first, (SELECT min(first) FROM outrigger_versions WHERE first > v.first), version, paused_ms \
                       FROM outrigger_versions v WHERE paused_ms IS NOT NULL";
         let read = |row: &Row<'_>| {
-            let entries = number_at(row, 0)?..entry_at(row, 1)?.unwrap_or(u64::MAX);
+            let entries = number_at(row, 0)?
+                ..row.get::<_, Option<i64>>(1)?.map_or(u64::MAX, i64::cast_unsigned);
             Ok(Span { entries, version: row.get(2)?, since_ms: number_at(row, 3)? })
         };
         sql.own(select)?.query_map([], read)?.collect::<Result<_>>().map(Self)
     }
 
-    /// Returns the span that holds work with these entries.
-    pub(crate) fn holding(&self, entries: &[Option<u64>]) -> Option<&Span> {
-        self.0
-            .iter()
-            .find(|span| entries.iter().flatten().any(|entry| span.entries.contains(entry)))
+    /// Returns a span of one of these versions.
+    pub(crate) fn of_any(&self, versions: &str) -> Option<&Span> {
+        self.0.iter().find(|span| versions.contains(&span.version))
+    }
+
+    pub(super) fn at(&self, entry: u64) -> Option<&Span> {
+        self.0.iter().find(|span| span.entries.contains(&entry))
     }
 }
 
@@ -135,9 +152,7 @@ pub(crate) fn set_pause(
     }
 
     if let Some(since_ms) = since_ms {
-        for span in Paused::read(sql)?.0.iter().filter(|span| span.version == version) {
-            pauses::give_span_time_back(sql, &span.entries, since_ms.cast_unsigned(), time_ms)?;
-        }
+        pauses::give_version_time_back(sql, version, since_ms.cast_unsigned(), time_ms)?;
     }
     let update = "UPDATE outrigger_versions SET paused_ms = ? WHERE version = ?";
     sql.change(update, params![is_paused.then_some(time_ms.cast_signed()), version])?;

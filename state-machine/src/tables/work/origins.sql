@@ -3,11 +3,17 @@
 -- A version has run the entries from `first` up to the next row. An operator can pause the work that it has begun.
 CREATE TABLE outrigger_versions (first INTEGER PRIMARY KEY, version TEXT NOT NULL, paused_ms INTEGER);
 
--- The origin is an entry of the last other version that has had a hand in this work.
-ALTER TABLE outrigger_work ADD COLUMN origin INTEGER;
-ALTER TABLE outrigger_effects ADD COLUMN origin INTEGER;
+-- The origins are the other versions that have had a hand in the cause of this work, each with a space after it.
+ALTER TABLE outrigger_work ADD COLUMN origins TEXT;
+ALTER TABLE outrigger_effects ADD COLUMN origins TEXT;
+ALTER TABLE outrigger_workflows ADD COLUMN origins TEXT;
+
+-- The entry that has begun a workflow, and the versions that have woken it before the one of `moved`.
 ALTER TABLE outrigger_workflows ADD COLUMN began INTEGER;
-ALTER TABLE outrigger_workflows ADD COLUMN origin INTEGER;
+ALTER TABLE outrigger_workflows ADD COLUMN continued TEXT;
+
+-- Since when a receiver can know this id.
+ALTER TABLE outrigger_effect_keys ADD COLUMN first_ms INTEGER;
 
 -- Failed work has no rule, because only the next run of a schedule has that.
 ALTER TABLE outrigger_work ADD COLUMN is_of_schedule INTEGER;

@@ -2,13 +2,10 @@
 //!
 //! The tables do not store the pauses, because each batch names them. Effects need no hold, because `raft` starts them.
 
-use std::ops::Range;
-
 use rusqlite::{OptionalExtension, Result, params};
 
 use super::origins::Paused;
 use super::{Task, key};
-use crate::machine::Position;
 use crate::tables::sql::Sql;
 
 impl Task {
@@ -25,7 +22,7 @@ impl Task {
             due_ms
         ];
         sql.change(insert, values)?;
-        self.keep_origin(sql)
+        self.keep_origins(sql)
     }
 }
 
@@ -57,16 +54,15 @@ pub(crate) fn give_time_back(
 }
 
 /// The same for the effects of a version that was paused.
-pub(super) fn give_span_time_back(
+pub(super) fn give_version_time_back(
     sql: &Sql,
-    entries: &Range<u64>,
+    version: &str,
     since_ms: u64,
     time_ms: u64,
 ) -> Result<()> {
-    let update = "UPDATE outrigger_effects SET give_up_ms = give_up_ms + max(?1 - max(?2, time_ms), 0) \
-                  WHERE give_up_ms IS NOT NULL AND (entry >= ?3 AND entry < ?4 OR origin >= ?3 AND origin < ?4)";
-    let [first, end] = key(Position(entries.start, entries.end));
-    sql.change(update, params![time_ms.cast_signed(), since_ms.cast_signed(), first, end]).map(drop)
+    let update = "UPDATE outrigger_effects SET give_up_ms = give_up_ms + max(?1 - max(?2, time_ms), 0) WHERE give_up_ms IS NOT NULL \
+                  AND (instr(origins, ?3) OR (SELECT version FROM outrigger_versions WHERE first <= entry ORDER BY first DESC LIMIT 1) IS ?3)";
+    sql.change(update, params![time_ms.cast_signed(), since_ms.cast_signed(), version]).map(drop)
 }
 
 /// The hold after a restore is like a pause that has begun at the last entry of the old cluster, at `last_ms`.

@@ -91,7 +91,7 @@ pub(crate) struct Run<'a> {
     pub(crate) cause: Option<&'a str>,
     /// Of the same work. See [`origins`](super::origins).
     #[serde(skip)]
-    pub(crate) origin: Option<u64>,
+    pub(crate) origins: Option<String>,
     /// [`Rules::run`] fills it when the run ends.
     #[serde(skip)]
     pub(crate) remarks: OnceCell<Remarks>,
@@ -119,7 +119,7 @@ impl<'a> Run<'a> {
             proof: None,
             without_edition: false,
             cause: None,
-            origin: None,
+            origins: None,
             remarks: OnceCell::new(),
         }
     }
@@ -534,7 +534,7 @@ impl<'a> Answers<'a> {
             sql: self.sql,
             index,
             time_ms,
-            origin: self.run.origin,
+            origins: self.run.origins.as_deref(),
             number: &mut self.number,
             woken: &mut self.woken,
         };
@@ -573,8 +573,16 @@ impl<'a> Answers<'a> {
         self.number += 1;
         if ask.timer.is_some() {
             let at_ms = later(ask.after_ms.unwrap_or(0));
-            super::add_timer(self.sql, at, name, &args, at_ms, cause.as_deref(), self.run.origin)
-                .map_err(Failure::Machine)?;
+            super::add_timer(
+                self.sql,
+                at,
+                name,
+                &args,
+                at_ms,
+                cause.as_deref(),
+                self.run.origins.as_deref(),
+            )
+            .map_err(Failure::Machine)?;
             return Ok(super::timer_id(at));
         }
         if self.run.kind == Kind::Command
@@ -597,7 +605,7 @@ impl<'a> Answers<'a> {
             then,
             id: cause.as_deref(),
             step: None,
-            origin: self.run.origin,
+            origins: self.run.origins.as_deref(),
         };
         super::add_effect(self.sql, at, &effect).map_err(Failure::Machine)?;
         Ok(cause.unwrap_or_else(|| super::effect_id(self.cluster, at, None)))

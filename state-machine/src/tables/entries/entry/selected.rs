@@ -20,7 +20,7 @@ struct Queued {
     id: Option<String>,
     step: Option<(String, u32)>,
     is_withdrawn: bool,
-    origin: Option<u64>,
+    origins: Option<String>,
 }
 
 impl Queued {
@@ -31,7 +31,7 @@ impl Queued {
             id: row.get(8)?,
             step: row.get::<_, Option<String>>(9)?.zip(row.get(10)?),
             is_withdrawn: row.get::<_, Option<bool>>(11)?.is_some(),
-            origin: newer::<i64>(row, 12)?.map(i64::cast_unsigned),
+            origins: newer(row, 12)?,
         })
     }
 }
@@ -84,7 +84,7 @@ impl<M: Manner> Step<'_, M> {
             (Bulk::DropEffects, _) => self.drop_effect(at, maybe_sent),
             (Bulk::DropTimers, _) => {
                 let [entry, number] = key(at);
-                let delete = "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND coalesce(rule, workflow) IS NULL";
+                let delete = "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND workflow IS NULL";
                 Ok(sql.change(delete, params![entry, number])? > 0)
             }
             (Bulk::DropWorkflows, Some((State::Running | State::Halted, _))) => {
@@ -108,25 +108,32 @@ impl<M: Manner> Step<'_, M> {
 
     /// Lets the operator send an effect again, corrected, if its receiver cannot know its id. Returns whether that is so.
     ///
-    /// Failed attempts are not in the log. So only a pause proves that, if it is older than the effect.
+    /// Failed attempts are not in the log. So only a pause proves that, if it is older than the effect and its key.
     pub(super) fn free_untried_key(&self, at: Position) -> Result<bool> {
         let sql = &self.tables.sql;
-        let Some(Queued { name, time_ms, id, origin, .. }) = self.queued(at)? else {
+        let Some(Queued { name, time_ms, id: Some(id), origins, .. }) = self.queued(at)? else {
             return Ok(false);
         };
+        if !sql.has_origins() {
+            // No command could free it afterwards.
+            return effect_keys::free(sql, &id).map(|_| false);
+        }
 
         let pauses = self.tables.pauses.iter();
         let of_effect =
             pauses.filter(|it| it.function.as_ref().is_none_or(|function| *function == name));
-        let of_version =
-            Paused::read(sql)?.holding(&[Some(at.0), origin]).map(|span| span.since_ms);
-        let was_paused =
-            of_effect.map(|it| it.since_ms).chain(of_version).any(|since_ms| since_ms < time_ms);
-        // The old cluster may have ended the pause later.
-        let is_untried = was_paused && !self.tables.holds_effects;
+        let known_ms = effect_keys::first_use_ms(sql, &id)?.unwrap_or(time_ms);
+        let was_paused = of_effect.map(|it| it.since_ms).any(|since_ms| since_ms < known_ms);
 
-        // Below level 14, no command could free it afterwards.
-        if let Some(id) = id.filter(|_| is_untried || !sql.has_origins()) {
+        // The pause of a version has not held the effects of others, which can have had this key.
+        let versions = origins::of_work(sql, at.0, origins.as_deref())?;
+        let was_held = Paused::read(sql)?
+            .of_any(&versions)
+            .is_some_and(|span| span.since_ms < time_ms && known_ms == time_ms);
+
+        // After a restore, the old cluster may have ended the pause later.
+        let is_untried = (was_paused || was_held) && !self.tables.holds_effects;
+        if is_untried {
             effect_keys::free(sql, &id)?;
         }
         Ok(is_untried)
@@ -154,10 +161,12 @@ impl<M: Manner> Step<'_, M> {
 
     /// Children that were only cancelled would compensate with their wrong amounts.
     fn drop_family(&mut self, id: &str, maybe_sent: &mut Vec<String>) -> Result<()> {
-        let select = "SELECT parent FROM outrigger_workflows WHERE id = ?";
-        let parent: Option<String> =
-            self.tables.sql.own(select)?.query_one([id], |row| row.get(0))?;
-        parent.map_or(Ok(()), |parent| self.agent().park(&parent))?;
+        let select = "SELECT parent, parent_step FROM outrigger_workflows WHERE id = ? AND parent IS NOT NULL";
+        let parent: Option<(String, u32)> =
+            self.tables.sql.own(select)?.query_one([id], |row| row.try_into()).optional()?;
+        if let Some((parent, step)) = parent {
+            self.park_before(&parent, step, &origins::of_workflow(&self.tables.sql, id)?)?;
+        }
 
         let mut left = vec![id.to_owned()];
         while let Some(id) = left.pop() {
@@ -178,8 +187,23 @@ impl<M: Manner> Step<'_, M> {
         Ok(())
     }
 
+    /// Parks a workflow whose step is dropped, and lets the versions of that step select it.
+    fn park_before(&mut self, id: &str, step: u32, versions: &str) -> Result<()> {
+        self.agent().park(id)?;
+        let sql = &self.tables.sql;
+        let update =
+            "UPDATE outrigger_workflows SET continued = coalesce(continued, '') || ? WHERE id = ?";
+        sql.change(update, params![versions, id])?;
+
+        // Without the step, a `retry` asks for it again, with the arguments of the version that runs then.
+        let delete = "DELETE FROM outrigger_steps WHERE workflow = ?1 AND number = ?2 AND wait = ?2 \
+                      AND ended_ms IS NULL AND withdrawn IS NULL \
+                      AND NOT EXISTS (SELECT 1 FROM outrigger_steps WHERE workflow = ?1 AND number > ?2)";
+        sql.change(delete, params![id, step]).map(drop)
+    }
+
     fn drop_effect(&mut self, at: Position, maybe_sent: &mut Vec<String>) -> Result<bool> {
-        let Some(Queued { id, step, is_withdrawn, .. }) = self.queued(at)? else {
+        let Some(Queued { id, step, is_withdrawn, origins, .. }) = self.queued(at)? else {
             return Ok(false);
         };
         if !self.free_untried_key(at)? {
@@ -190,11 +214,8 @@ impl<M: Manner> Step<'_, M> {
 
         let Some((workflow, step)) = step else { return Ok(true) };
         if !is_withdrawn {
-            self.agent().park(&workflow)?;
-            // Without the step, a `retry` asks for the effect again, with the arguments of the version that runs then.
-            let delete = "DELETE FROM outrigger_steps WHERE workflow = ?1 AND number = ?2 AND wait = ?2 \
-                          AND NOT EXISTS (SELECT 1 FROM outrigger_steps WHERE workflow = ?1 AND number > ?2)";
-            self.tables.sql.change(delete, params![workflow, step])?;
+            let versions = origins::of_work(&self.tables.sql, at.0, origins.as_deref())?;
+            self.park_before(&workflow, step, &versions)?;
         }
         let dropped = Event::outcome("", Err("dropped by an operator".to_owned()));
         self.agent().end_effect(&workflow, step, &dropped).map(|()| true)

@@ -15,7 +15,7 @@ use serde_json::value::RawValue;
 use super::{Manner, Plans, Step};
 use crate::tables::sql::Failure;
 use crate::tables::work::numbers::Ending;
-use crate::tables::work::origins::{self, OfWorkflow, Paused};
+use crate::tables::work::origins::{self, Paused};
 use crate::tables::work::workflows::{self, Next, Outcome, Refused, Unfit, Workflow};
 use crate::tables::work::{self, End, Kind, Run, Sizes, Task};
 
@@ -152,11 +152,11 @@ impl<M: Manner> Step<'_, M> {
             };
             if name.replace(its_name.clone()).is_none() {
                 let sql = &self.tables.sql;
-                let OfWorkflow { began, moved, origin } = OfWorkflow::read(sql, id)?;
-                if let Some(span) = Paused::read(sql)?.holding(&[began, Some(moved), origin]) {
+                let versions = origins::of_workflow(sql, id)?;
+                if let Some(span) = Paused::read(sql)?.of_any(&versions) {
                     break Halt::Paused(span.pause());
                 }
-                self.origin = origins::passed_on(sql, moved, origin)?;
+                self.origins = origins::passed_on(sql, &versions)?;
                 self.agent().note_move(id)?;
             }
             if self.is_paused(&its_name) {

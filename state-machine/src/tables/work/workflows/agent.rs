@@ -30,7 +30,7 @@ pub(crate) struct Agent<'a> {
     pub(crate) index: u64,
     pub(crate) time_ms: u64,
     /// Of the effects and workflows that it begins. See [`origins`](work::origins).
-    pub(crate) origin: Option<u64>,
+    pub(crate) origins: Option<&'a str>,
     /// Of the next timer, effect or message of the entry.
     pub(crate) number: &'a mut u64,
     /// Gets the workflows that may be able to go on.
@@ -320,7 +320,7 @@ impl Agent<'_> {
         parent: Option<(&str, u32)>,
     ) -> Result<bool> {
         let insert = if self.sql.has_origins() {
-            "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args, edition, began, origin) \
+            "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args, edition, began, origins) \
              SELECT ?1, ?2, 'running', ?3, ?4, ?5, ?6, ?7, ?8, edition, ?3, ?9 FROM outrigger_facts"
         } else if self.sql.has_editions() {
             "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args, edition) \
@@ -339,7 +339,7 @@ impl Agent<'_> {
             step,
             cause,
             args.get(),
-            self.origin.map(u64::cast_signed)
+            self.origins
         ];
         let values = if self.sql.has_origins() { values } else { &values[..8] };
         let is_new = self.sql.change(insert, values)? > 0;
@@ -351,7 +351,9 @@ impl Agent<'_> {
     pub(crate) fn note_move(&mut self, id: &str) -> Result<()> {
         let update = if self.sql.has_origins() {
             "UPDATE outrigger_workflows SET moved = ?1, \
-             origin = CASE WHEN moved < (SELECT max(first) FROM outrigger_versions) THEN moved ELSE origin END WHERE id = ?2 AND moved <> ?1"
+             continued = CASE WHEN moved < (SELECT max(first) FROM outrigger_versions) THEN substr(coalesce(continued, '') \
+             || coalesce((SELECT version || ' ' FROM outrigger_versions WHERE first <= moved ORDER BY first DESC LIMIT 1), ''), -8 * 17) \
+             ELSE continued END WHERE id = ?2 AND moved <> ?1"
         } else {
             "UPDATE outrigger_workflows SET moved = ?1 WHERE id = ?2 AND moved <> ?1"
         };
@@ -515,7 +517,7 @@ impl Agent<'_> {
                     then: step.then.as_deref(),
                     id: Some(&cause),
                     step: Some((id, number)),
-                    origin: self.origin,
+                    origins: self.origins,
                 };
                 work::add_effect(self.sql, at, &effect)
                     .map(|()| Some(work::effect_id(0, at, Some(&cause))))
