@@ -431,6 +431,23 @@ def test_hold_after_a_restore_uses_up_no_give_up_after(stopped: Service) -> None
         assert it.column(NOTES) == ["reached"]
 
 
+def test_paused_schedule_keeps_its_run_over_a_new_rule(stopped: Service) -> None:
+    it = stopped
+    it.write(schedule(EACH_SECOND))
+    with it.running():
+        it.outrigger("pause", "digest")
+        until(lambda: "until `resume digest`" in it.outrigger("timers"))
+        before = it.column(NOTES)
+        it.write(schedule(SELDOM))
+        it.outrigger("upgrade")
+        assert it.column(NOTES) == before
+
+        it.outrigger("resume", "digest")
+        it.shows(NOTES, *before, "digest")
+        until(lambda: "-02-29T03:00" in it.outrigger("timers"))
+        assert it.column(NOTES) == [*before, "digest"]
+
+
 def test_schedule_that_has_failed_often_runs_once_after_its_fix(stopped: Service) -> None:
     it = stopped
     it.write(schedule(EACH_SECOND, 'raise KeyError("a bug")'))

@@ -230,7 +230,7 @@ impl<'a, M: Manner> Step<'a, M> {
 
     /// A schedule has no arguments, so a version owns its run only if that was due by its rule alone.
     fn versions_of(&self, task: &Task) -> rusqlite::Result<String> {
-        if task.is_of_schedule {
+        if task.is_of_schedule() {
             return Ok(task.origins.clone().unwrap_or_default());
         }
         origins::of_work(&self.tables.sql, task.at.0, task.origins.as_deref())
@@ -363,13 +363,18 @@ impl<'a, M: Manner> Step<'a, M> {
         while fired < TIMERS_PER_ENTRY
             && failures < FAILURES_PER_ENTRY
             && (fired == 0 || self.manner.may_fire_more(self.tables))
-            && let Some(timer) =
+            && let Some(mut timer) =
                 work::take_due(&self.tables.sql, self.index, self.time_ms, self.budget.takes_any())?
         {
             let rule = self.tables.declaration.schedules.get(&timer.name).map(|it| &it.rule);
             // An earlier version can have planned it. A dry run compares its runs all the same.
             let is_compared = rule.is_some() && self.tables.storage.is_scratch;
-            if timer.rule.is_none() || timer.rule.as_ref() == rule || is_compared {
+            let is_outdated = timer.rule.is_some() && timer.rule.as_ref() != rule;
+            if is_outdated && timer.is_late_run {
+                // Its pause has ended before the plan for the new rule has come.
+                timer.origins = Some(origins::of_work(&self.tables.sql, timer.at.0, None)?);
+            }
+            if !is_outdated || is_compared || timer.is_late_run {
                 failures += usize::from(self.run_task(timer)?) + self.wake_workflows()?;
             }
             fired += 1;
@@ -439,7 +444,7 @@ impl<'a, M: Manner> Step<'a, M> {
     }
 
     fn is_of_removed_schedule(&self, task: &Task) -> bool {
-        task.is_of_schedule && !self.tables.declaration.schedules.contains_key(&task.name)
+        task.is_of_schedule() && !self.tables.declaration.schedules.contains_key(&task.name)
     }
 
     /// Returns whether it has failed, and is kept.

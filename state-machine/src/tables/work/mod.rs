@@ -99,8 +99,8 @@ pub(super) struct Task {
     pub(super) workflow: Option<(String, Option<u32>)>,
     /// See [`origins`].
     pub(super) origins: Option<String>,
-    /// Unlike `rule`, it outlasts a failure.
-    pub(super) is_of_schedule: bool,
+    /// Whether it is the run of a schedule that has failed, or was held. Failed work has no `rule`.
+    pub(super) is_late_run: bool,
 }
 
 /// What an attempt at an effect must know beyond the effect.
@@ -179,7 +179,7 @@ impl Task {
             cause: None,
             workflow: None,
             origins: None,
-            is_of_schedule: false,
+            is_late_run: false,
         }
     }
 
@@ -204,7 +204,7 @@ impl Task {
             cause: newer(row, 12)?,
             workflow: step_at(row, 13)?,
             origins: newer(row, 17)?,
-            is_of_schedule: rule.is_some() || newer::<bool>(row, 18)?.is_some(),
+            is_late_run: newer::<bool>(row, 18)?.is_some(),
             rule,
         })
     }
@@ -215,6 +215,10 @@ impl Task {
         } else {
             timer_id(self.at)
         }
+    }
+
+    pub(super) fn is_of_schedule(&self) -> bool {
+        self.rule.is_some() || self.is_late_run
     }
 
     pub(super) fn has_failed(&self) -> bool {
@@ -273,7 +277,7 @@ impl Task {
     /// Puts it back, as work that has failed at this entry.
     pub(super) fn keep(&mut self, sql: &Sql, index: u64, time_ms: u64) -> Result<()> {
         self.attempts = self.attempts.saturating_add(1);
-        if self.is_of_schedule && sql.has_origins() {
+        if self.is_of_schedule() && sql.has_origins() {
             // One run makes up for all that have failed, as after an outage.
             let delete = "DELETE FROM outrigger_work WHERE failed_entry IS NOT NULL AND name = ? AND is_of_schedule RETURNING attempts";
             let earlier = sql.take_row(delete, params![self.name], |row| row.get(0))?;
@@ -308,14 +312,14 @@ impl Task {
 
     /// Completes a row that was put back.
     fn keep_origins(&self, sql: &Sql) -> Result<()> {
-        if !sql.has_origins() || self.origins.is_none() && !self.is_of_schedule {
+        if !sql.has_origins() || self.origins.is_none() && !self.is_of_schedule() {
             return Ok(());
         }
         let [entry, number] = key(self.at);
         let update = "UPDATE outrigger_work SET origins = ?, is_of_schedule = ? WHERE entry = ? AND number = ?";
         sql.change(
             update,
-            params![self.origins, self.is_of_schedule.then_some(true), entry, number],
+            params![self.origins, self.is_of_schedule().then_some(true), entry, number],
         )
         .map(drop)
     }
