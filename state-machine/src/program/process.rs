@@ -35,6 +35,7 @@ use super::message::{Answer, Message};
 use super::processes::{spawn, wait_for};
 use super::progress::Deadline;
 use super::running::Conversation;
+use super::stderr::LastError;
 
 /// Maximum number of unread answers. A correct program has at most one.
 const QUEUED_ANSWERS: usize = 16;
@@ -117,11 +118,12 @@ impl Process {
         let late = Late::default();
         let late_answers = late.clone();
         let requests = File::from(requests);
+        let last_error = child.as_ref().map(|child| child.last_error.clone());
         // From here on, an error stops the program.
         let process =
             Process { requests, answers, late, child, listener, handed_back: None, direct: None };
         spawn("program-answers", move || {
-            pass_on(input, &send, &late_answers);
+            pass_on(input, &send, &late_answers, last_error.as_ref());
         })?;
         Ok(process)
     }
@@ -317,6 +319,7 @@ fn pass_on(
     input: impl Iterator<Item = Result<Answer, ProgramError>>,
     answers: &SyncSender<Result<Answer, ProgramError>>,
     late: &Late,
+    last_error: Option<&LastError>,
 ) {
     for heard in input {
         let is_last = heard.is_err();
@@ -328,8 +331,10 @@ fn pass_on(
             break;
         }
     }
-    // Its last output may be that of another customer's call, so only the log has it.
-    late.close(|| failure::ENDED.to_owned());
+    late.close(|| match last_error.map(LastError::wait).filter(|line| !line.is_empty()) {
+        Some(line) => format!("{}: {line}", failure::ENDED),
+        None => failure::ENDED.to_owned(),
+    });
 }
 
 #[cfg(test)]
