@@ -120,7 +120,10 @@ fn slow_simulated_cluster_obeys_pauses_and_rollbacks() {
 #[test]
 fn slow_simulated_cluster_stops_behind_its_fence() {
     let mut coverage = Coverage::default();
-    for seed in [1, 2] {
+    for seed in 1..=20 {
+        if seed > 3 && coverage.missing_of(Feature::Fence).next().is_none() {
+            break;
+        }
         coverage.add(&run(seed, &Plan::of(seed, 20).with(Feature::Fence), false).unwrap().coverage);
     }
     assert_eq!(coverage.missing_of(Feature::Fence).next(), None, "{coverage}");

@@ -251,14 +251,16 @@ impl Timers {
         let before = self.asked.replace(asked);
         self.effects.take_over(now_ms, asked.1);
         let is_rebuilt = before.is_none_or(|(earlier, _)| earlier != attachment);
+        let is_edited = std::mem::replace(&mut self.listed_edits, self.edits) != self.edits;
+        if is_rebuilt || is_edited {
+            self.list_from = Position::default();
+        }
         if is_rebuilt {
             // Perhaps without an entry, or by a corrected version.
-            self.list_from = Position::default();
             self.effects.forget_list();
             self.effects.retry(None, now_ms);
         }
-        if std::mem::replace(&mut self.listed_edits, self.edits) != self.edits {
-            self.list_from = Position::default();
+        if is_edited {
             self.is_list_stale = true;
             self.effects.forget_idle();
         }
