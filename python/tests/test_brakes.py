@@ -12,7 +12,7 @@ from support.billing import NOTES, Billing
 from support.cluster import harness
 from support.judge_node import until
 
-from outrigger import Unavailable
+from outrigger import InvalidValue, Unavailable
 
 pytestmark = pytest.mark.first_python
 
@@ -175,11 +175,13 @@ def test_restore_lists_later_effects_and_lets_single_ones_go(tmp_path: Path) -> 
         old.call("pay", order=4, cents=6)
         [other] = [it for it in old.outrigger("effects").splitlines() if "OTHER ARGUMENTS" in it]
         old.outrigger("effects", "drop", other.split()[0])
+        old.outrigger("effects", "free-key", other.split()[0])
         old.outrigger("effects", "resume")
         old.call("pay", order=4, cents=5)
         until(lambda: len(old.charges()) == 7)
         assert {tuple(it) for it in old.charges()} == {tuple(it) for it in before}
-        old.call("pay", order=2, cents=6)  # The drop has freed its key.
+        with pytest.raises(InvalidValue, match="other arguments"):
+            old.call("pay", order=2, cents=6)  # The bank knows this key from the old cluster.
 
 
 def test_dry_run_meets_earlier_data_and_names_what_it_has_not_tried(tmp_path: Path) -> None:

@@ -30,6 +30,7 @@ from outrigger import CommandFailed, QueryFailed, Refused, Sandbox
 Steps = list[dict[str, Any]]
 CLOCK = re.compile(r"20\d\d-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?|(?<=after )\d+(?= ms)")
 LONG_RESULT = re.compile(r"has happened, .* its result has more than")  # An operator and a test get other sentences.
+EFFECT_ID = re.compile(r"(?<=free-key )[0-9a-f]+")  # Each cluster derives other ids from the same key.
 UNITS_MS = [1, 1000, 60_000, 3_600_000, 86_400_000]
 # The beginning of a case's name: a text in its first step that a node cannot take, and why.
 UNCHECKED = {
@@ -53,7 +54,9 @@ def is_same_error(right: Exception, found: Exception) -> bool:
     if LONG_RESULT.search(str(right)):
         return bool(LONG_RESULT.search(str(found)))
     is_bug = isinstance(right, WorkFailed) or isinstance(right, (CommandFailed, QueryFailed)) and not isinstance(found, Refused)
-    return str(found.__cause__ or found) in str(right) if is_bug else (type(right), str(right)) == (type(found), str(found))
+    if is_bug:
+        return str(found.__cause__ or found) in str(right)
+    return type(right) is type(found) and EFFECT_ID.sub("ID", str(right)) == EFFECT_ID.sub("ID", str(found))
 
 
 class Verdicts:
