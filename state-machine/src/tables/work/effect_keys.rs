@@ -64,7 +64,9 @@ pub(super) fn claim(
     }
 
     let way_out = if sql.has_origins() {
-        format!(", or run `outrigger effects free-key {id}` if the receiver does not know that id, and then try again")
+        format!(
+            ", or run `outrigger effects free-key {id}` if the receiver does not know that id, and then try again"
+        )
     } else {
         String::new()
     };
