@@ -128,4 +128,5 @@ def test_each_client_of_a_cluster_gets_the_listed_attributes(
 
         with pytest.raises(urllib.error.HTTPError) as problem:
             urllib.request.urlopen(f"http://{address}/v1/call/pay", b"{}")
-        assert json.load(problem.value)["attributes"] == {"status": 409, "missing": "0.10"}
+        with problem.value as answer:
+            assert json.load(answer)["attributes"] == {"status": 409, "missing": "0.10"}

@@ -13,6 +13,7 @@ import subprocess
 import sys
 import time
 import uuid
+import warnings
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
@@ -47,6 +48,9 @@ def charge(effect: Effect, order: int) -> str:
 
 @pytest.fixture(autouse=True)
 def no_noise(capfd: pytest.CaptureFixture[str]) -> Iterator[None]:
+    with warnings.catch_warnings():  # Earlier tests can have left garbage.
+        warnings.simplefilter("ignore", ResourceWarning)
+        gc.collect()
     yield
     gc.collect()
     assert capfd.readouterr() == ("", "")
