@@ -6,12 +6,12 @@
 //!  before ── the switch ── start ── the watch ── now
 //! ```
 //!
-//! If a deployment was interrupted, the next run watches again with the same `before`. Then much can lie
-//! between the switch and `start`.
+//! If a deployment was interrupted, the next run watches again with the same `before`. Then hours of calls can lie
+//! between the switch and `start`, and their failures count, too.
 //!
 //! Each function gets [one finding](Conduct::finding), and the deployment fails if a function has begun to fail.
-//! The cluster [goes back](Conduct::must_go_back) by itself only in the plainest case, because a rollback
-//! cannot undo what the new version has written.
+//! A rollback cannot undo what the new version has written. So the cluster [goes back](Conduct::must_go_back) by itself
+//! only if a command or a query that has worked before now fails five times, and never succeeds.
 
 use protocol::internal::functions::{Function, Functions, Kind};
 
@@ -153,13 +153,13 @@ impl Conduct {
         let before = find(moments.before, now);
         let start = find(moments.start, now);
 
-        // `troubled_ms` is the time of its latest trouble.
+        // `troubled_ms` is the last time at which a call has failed, or an effect was given up.
         let has_failed_before_watch = start.troubled_ms > before.troubled_ms;
         let given_up = now.given_up.saturating_sub(before.given_up);
         let failures_since_switch =
             if has_failed_before_watch { now.failures_in_row.max(given_up) } else { 0 };
 
-        // A node that restarts counts from zero, so each number can shrink.
+        // A node that restarts counts from zero, so each number can shrink. The calls that it has forgotten do not count.
         Self {
             kind: now.kind,
             record: Record::of(&before),

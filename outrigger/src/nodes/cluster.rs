@@ -15,7 +15,7 @@ use tempfile::NamedTempFile;
 
 use crate::base::files::real_path;
 use crate::base::ports::RAFT_OFFSET;
-use crate::nodes::dev::Dev;
+use crate::nodes::dev_arguments::Dev;
 use crate::supervisor::{
     Bootstrap, NodeProvider, NodeSettings, Programs, STOP_GRACE, first_index_variable, lock, run,
 };

@@ -14,12 +14,10 @@ mod versions;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail, ensure};
-use clap::Args;
 use protocol::compat::MachineState;
 use protocol::compat::log_message;
 use protocol::machine::tables::SIZE_QUERY;
@@ -40,12 +38,10 @@ use crate::base::shell::{invoked_as, with_paths};
 use crate::base::signals::StopSignals;
 use crate::base::waiting::{pause, runtime};
 use crate::nodes::cluster::{Cluster, LOG_FILE};
+use crate::nodes::dev_arguments::Dev;
 use crate::supervisor::control::{self, ControlError, Request, RunningSupervisor};
 use crate::supervisor::readiness::{Readiness, State};
-use crate::supervisor::{
-    Programs, check_load, children, commands, create_directory, this_executable,
-};
-use raft::process::MAX_FIRST_INDEX;
+use crate::supervisor::{check_load, children, commands, create_directory, this_executable};
 
 /// Time between two looks at a cluster that starts.
 const START_INTERVAL: Duration = Duration::from_millis(10);
@@ -75,41 +71,6 @@ const NODE_VARIABLES: [&str; 17] = [
     "OUTRIGGER_SEED",
     "OUTRIGGER_STATE_MACHINE",
 ];
-
-/// Arguments of `outrigger dev`.
-#[derive(Args, Debug)]
-pub(crate) struct Dev {
-    /// Number of nodes, 1 to 20 [default: 3, or all nodes in --data]
-    #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=20))]
-    pub(crate) nodes: Option<u16>,
-    /// Keep the data in this directory. The next start uses the same data and the same program
-    /// [default: a temporary directory]
-    #[arg(long, value_name = "DIR")]
-    pub(crate) data: Option<PathBuf>,
-    /// Begin with saved data: a file from `outrigger save`, an archive, or the directory of a stopped node
-    #[arg(long, value_name = "PATH")]
-    pub(crate) load: Option<PathBuf>,
-    /// With an archive: begin at this entry or time, such as 10m for ten minutes ago, or
-    /// 2026-05-04T14:30:00Z [default: its end]
-    #[arg(long, value_name = "WHEN", requires = "load")]
-    until: Option<String>,
-    /// With --load: continue at this index, for clients that cannot read 16 digits. It must be higher than
-    /// any index or revision that a client of the old cluster has seen [default: the time in microseconds]
-    #[arg(long, value_name = "N", requires = "load", value_parser = clap::value_parser!(u64).range(1..=MAX_FIRST_INDEX))]
-    pub(crate) first_index: Option<u64>,
-    /// First port. Each node has ten ports: node 1 from 6000, node 2 from 6010 [default: 6000]
-    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
-    pub(crate) port_base: Option<u16>,
-    /// Return when the cluster is ready. `outrigger stop` stops it
-    #[arg(long)]
-    detach: bool,
-    /// Longest time to wait until the cluster is ready, in seconds. It begins again while a program
-    /// restores a snapshot or catches up
-    #[arg(long, value_name = "S", default_value_t = 60)]
-    wait_s: u64,
-    #[command(flatten)]
-    pub(crate) programs: Programs,
-}
 
 impl Dev {
     fn unpack_load(&self, cluster: &mut Cluster) -> Result<()> {
