@@ -68,6 +68,17 @@ def type_in(books: Books, command: str) -> str:
     return done.stdout
 
 
+def passes(books: Books, check: str) -> bool:
+    """A follower warns of a failed try until it hears from the leader that the effect has ended."""
+    try:
+        type_in(books, check)
+    except AssertionError as failure:
+        if "is tried again" not in str(failure):
+            raise
+        return False
+    return True
+
+
 def states(books: Books) -> dict[str, str]:
     answer = books.outrigger("sql", "--output=json", "SELECT id, state FROM invoices")
     return dict(json.loads(answer)["rows"])
@@ -217,9 +228,8 @@ def test_books_are_right_after_a_bad_deployment(
             books.write(("app.run()", "app.run()  # Corrected."))
             for command in deployment:
                 type_in(books, command)
-            # The check fails as long as an effect waits for its next try.
             counts += check_the_books(books)
-            type_in(books, check)
+            until(lambda: passes(books, check))
 
         late = [it for it in bank.requests[before_the_pause:] if not books.is_right(it)]
         assert len(late) <= (int(still_running[1]) if still_running else 0), late
