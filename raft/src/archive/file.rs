@@ -52,7 +52,7 @@ pub(super) struct Header {
     pub(super) cluster: String,
     pub(super) machine: String,
     /// Of the content. A frame that is cut between two blocks looks complete.
-    bytes: u64,
+    pub(super) bytes: u64,
     /// Of a backup: the version that applies the next entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) version: Option<Version>,
@@ -155,32 +155,16 @@ impl OpenFile {
         Ok(Self { header, path, content })
     }
 
-    /// Gives the content to `write`, piece by piece.
-    pub(super) fn copy(
-        &mut self,
-        mut write: impl FnMut(&[u8]) -> Result<(), ArchiveError>,
-    ) -> Result<(), ArchiveError> {
-        let mut left = self.header.bytes;
-        while left > 0 {
-            let piece = self.content.fill_buf().map_err(|error| unreadable(&self.path, &error))?;
-            let bytes = piece.len().min(left.try_into().unwrap_or(usize::MAX));
-            if bytes == 0 {
-                return Err(self.damaged(CUT));
-            }
-            write(&piece[..bytes])?;
-            self.content.consume(bytes);
-            left -= bytes as u64;
-        }
-        Ok(())
+    /// Appends the next so many bytes of the content.
+    pub(super) fn read_into(&mut self, to: &mut Vec<u8>, bytes: u64) -> Result<(), ArchiveError> {
+        let read = (&mut self.content).take(bytes).read_to_end(to);
+        let read = read.map_err(|error| unreadable(&self.path, &error))?;
+        if read as u64 == bytes { Ok(()) } else { Err(self.damaged(CUT)) }
     }
 
     pub(super) fn read(&mut self) -> Result<Vec<u8>, ArchiveError> {
         let mut bytes = Vec::new();
-        self.copy(|piece| {
-            bytes.extend_from_slice(piece);
-            Ok(())
-        })?;
-        Ok(bytes)
+        self.read_into(&mut bytes, self.header.bytes).map(|()| bytes)
     }
 
     pub(super) fn damaged(&self, what: impl ToString) -> ArchiveError {

@@ -12,12 +12,14 @@
 //! | module | content |
 //! |---|---|
 //! | `name`, `file`, `shelf` | the name and the content of a file, and where it is read from |
+//! | `backup_stream` | reads a backup as a snapshot, without a copy on the disk |
 //! | `catalogue` | the spans, and the files that are too old |
 //! | `late` | the entries that concern earlier moments |
 //! | `collecting` | gets entries and versions from a node |
 //! | `reading`, `restore` | finds a moment, and writes the directory of a node that has stopped there |
 //! | `runs`, `cut`, `results` | pair a command with its result, which stands later in the log: after a snapshot, for a restore, and for `log --results` |
 
+mod backup_stream;
 mod catalogue;
 mod collecting;
 mod cut;

@@ -16,9 +16,10 @@ use std::sync::Arc;
 use protocol::client::access::Access;
 use protocol::client::archive::{Point, stays_below};
 use protocol::client::log::Moment;
-use protocol::large_file::{self, Paced};
+use protocol::large_file;
 use protocol::machine::versions::Version;
 
+use super::backup_stream::BackupStream;
 use super::collecting::stamp_ms;
 use super::cut::Cut;
 use super::file::{Header, OpenFile};
@@ -29,7 +30,7 @@ use crate::command::Command;
 use crate::consensus::{Entry, HardState, Index, LogId, Payload, Persist};
 use crate::membership::identity::DataDir;
 use crate::session::{SessionTable, Sessions};
-use crate::snapshots::storage::{SnapshotReader, Store};
+use crate::snapshots::storage::{SnapshotError, Store};
 use crate::wal::{Disk, Options, RealDisk, Wal};
 
 /// Marks a directory that is complete, and that nothing needs after its `--load`.
@@ -275,14 +276,11 @@ impl<'a> Node<'a> {
     ) -> Result<(Self, Cut), ArchiveError> {
         let disk: Arc<dyn Disk> = Arc::new(RealDisk);
         let mut data_dir = DataDir::open(&directory.join("raft")).map_err(failed(directory))?;
-        let (mut backup, path) = (OpenFile::open(archive, &plan.backup)?, directory.join("backup"));
-        let plain = File::create(&path).map_err(failed(directory))?;
-        let mut plain = Paced::new(&plain);
-        backup.copy(|piece| plain.write_all(piece).map_err(failed(directory)))?;
-        let open = || SnapshotReader::open(&*disk, &path).map_err(|error| backup.damaged(error));
-        let table = open()?.session_table().map_err(|error| backup.damaged(error))?;
-        let mut table = SessionTable::decode(&table).map_err(|error| backup.damaged(error))?;
-        let state = open()?;
+        let backup = BackupStream::new(OpenFile::open(archive, &plan.backup)?);
+        let mut state =
+            backup.reader(plan.backup.to_string().into()).map_err(|error| backup.blame(&error))?;
+        let table = state.session_table().map_err(|error| backup.blame(&error))?;
+        let mut table = SessionTable::decode(&table).map_err(|error| backup.blame(&error))?;
         let (meta, cluster, time_ms) = (state.meta().clone(), state.cluster(), table.time_ms());
         let cut = Cut::new(table.clone(), meta.last.index, Index(plan.last));
         table.access = Arc::new(plan.access.clone());
@@ -294,10 +292,13 @@ impl<'a> Node<'a> {
         let (store, _) = Store::open(Arc::clone(&disk), &data_dir.snapshots(), Some(cluster), 1)
             .map_err(failed(directory))?;
         store.set_origin(state.origin());
-        store
-            .copy_state(state, &meta, cluster, &sessions.session_table().encode())
-            .map_err(failed(directory))?;
-        large_file::remove(&path).map_err(failed(directory))?;
+        store.copy_state(state, &meta, cluster, &sessions.session_table().encode()).map_err(
+            |error| {
+                let is_of_backup =
+                    backup.has_failed() || matches!(error, SnapshotError::Damaged(_));
+                if is_of_backup { backup.blame(&error) } else { failed(directory)(error) }
+            },
+        )?;
         let options = Options {
             segment_bytes: 16 << 20,
             background: false,

@@ -171,8 +171,8 @@ impl Saved {
             return Err(unusable(fault));
         }
         let last = found.stored.meta.last;
-        let open = || SnapshotReader::open(&ReadOnlyDisk::Strict, file).map_err(unusable);
-        let bytes = open()?.session_table().map_err(unusable)?;
+        let mut state = SnapshotReader::open(&ReadOnlyDisk::Strict, file).map_err(unusable)?;
+        let bytes = state.session_table().map_err(unusable)?;
         let table = if bytes.is_empty() {
             Ok(SessionTable::default())
         } else {
@@ -181,7 +181,6 @@ impl Saved {
         let table = table.map_err(|source| RunError::SessionTable { snapshot: last, source })?;
         // Without the sessions: the table can be newer than the state in this file.
         let session_table = table.without_sessions(last.index);
-        let state = open()?;
         let origin = state.origin();
         let snapshot = Some(SavedSnapshot { last, session_table, state });
         Ok(Self { snapshot, log: None, term: last.term, origin })

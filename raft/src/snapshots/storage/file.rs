@@ -34,12 +34,21 @@ impl SnapshotReader {
     pub fn open(disk: &dyn Disk, path: &Path) -> Result<Self, SnapshotError> {
         let file = disk.open(path).during("open", path)?;
         let bytes = unpadded_bytes(&*file).during("read the length of", path)?;
+        Self::on(file, path.to_owned(), bytes)
+    }
+
+    /// Reads the head of a snapshot that has this length. Frames are read in their order.
+    pub(crate) fn on(
+        file: Box<dyn DiskFile>,
+        path: PathBuf,
+        bytes: u64,
+    ) -> Result<Self, SnapshotError> {
         let mut progress = Progress::default();
-        let head = match read_frame(&*file, path, bytes, &mut progress)? {
-            Ok((_, frame)) => head_of(&frame).map_err(|flaw| rejected(flaw, path, 0))?,
-            Err(flaw) => return Err(rejected(flaw, path, 0)),
+        let head = match read_frame(&*file, &path, bytes, &mut progress)? {
+            Ok((_, frame)) => head_of(&frame).map_err(|flaw| rejected(flaw, &path, 0))?,
+            Err(flaw) => return Err(rejected(flaw, &path, 0)),
         };
-        Ok(Self { file, path: path.to_owned(), bytes, progress, head })
+        Ok(Self { file, path, bytes, progress, head })
     }
 
     /// Returns the id of the cluster that took the snapshot.
@@ -103,9 +112,13 @@ impl SnapshotReader {
     /// data.
     pub(crate) fn session_table(&mut self) -> Result<Vec<u8>, SnapshotError> {
         let mut session_table = Vec::new();
+        let mut end = self.progress.clone();
         while let Some((Kind::SessionTable, piece)) = self.next_frame()? {
             session_table.extend_from_slice(&piece);
+            end = self.progress.clone();
         }
+        // The frame that has followed belongs to the state machine.
+        self.progress = end;
         Ok(session_table)
     }
 
