@@ -5,6 +5,9 @@
 //! except at an entry of the kind [`Kind::SetTime`]. Without that entry, the error of one leader
 //! would stay for good. Greetings carry the clocks, so a node knows the time before it leads.
 //!
+//! The only voter has no other clock to compare with. So it doubts a jump of more than a day for five minutes, in which
+//! somebody can correct the clock before all timers of that time fire.
+//!
 //! Only time that a leader has measured on its steady clock *counts* against leases and sessions. Before
 //! a stamp that is further ahead, the leader writes a *pause*: an event that says how far time has counted.
 //!
@@ -34,6 +37,9 @@ const MAX_SET_BACKS: usize = 16;
 const MIN_PAUSE_MS: u64 = 50;
 /// A longer time without a sign of the leader does not count: it may have been suspended.
 const MAX_SILENCE_MS: u64 = 2_000;
+/// The only voter does not follow a longer jump ahead at once: a day, and what two readings of a clock can differ.
+const DOUBTED_JUMP_MS: i64 = 24 * 60 * 60 * 1000 + TOLERANCE_MS.cast_signed();
+const DOUBT_MS: u64 = 5 * 60 * 1000;
 
 /// Which clock the cluster's time follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +75,15 @@ pub(crate) struct Clock {
     level: Level,
     /// The epoch of the cluster's time when all clocks last agreed.
     common_epoch: Option<i64>,
+    /// The steady time at which the only voter will follow the jump of its clock.
+    doubts_until_ms: Option<u64>,
+}
+
+/// A jump of the only voter's clock, which the cluster's time has not followed yet.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Doubt {
+    pub(crate) ahead_ms: u64,
+    pub(crate) left_ms: u64,
 }
 
 /// The clocks of a majority have left those of the others.
@@ -95,6 +110,7 @@ impl Clock {
             led: None,
             level: 0,
             common_epoch: None,
+            doubts_until_ms: None,
         }
     }
 
@@ -150,10 +166,28 @@ impl Clock {
             Some(lowest) => Source::Others(lowest),
             None => Source::Steady(before),
         };
+
+        // A clock that was behind the log may jump back to it.
+        let of_log = epoch(self.stamp.0, self.stamp.1);
+        let has_jumped = self.membership.is_sole_voter(self.node)
+            && before.is_some_and(|before| own.saturating_sub(before.max(of_log)) > DOUBTED_JUMP_MS);
+        let until_ms = self.doubts_until_ms.unwrap_or(self.steady_ms + DOUBT_MS);
+        self.doubts_until_ms = (has_jumped && self.steady_ms < until_ms).then_some(until_ms);
+        if self.doubts_until_ms.is_some() {
+            self.source = Source::Steady(before);
+        }
+
         if self.is_agreed() && self.offsets_ms().all(|(_, ms)| ms.unsigned_abs() <= TOLERANCE_MS) {
             self.common_epoch = self.epoch();
         }
         self.note_log_ahead();
+    }
+
+    pub(crate) fn doubt(&self) -> Option<Doubt> {
+        Some(Doubt {
+            left_ms: self.doubts_until_ms?.saturating_sub(self.steady_ms),
+            ahead_ms: self.wall_ms.saturating_sub(self.clocks_ms()?),
+        })
     }
 
     /// Returns the step, if each clock that differs from the cluster's time has only kept its course.
@@ -405,6 +439,23 @@ mod tests {
         assert_eq!(clock.step(), Some(Step { ahead_ms: DAY.cast_signed(), moved, stayed }));
         show(&mut clock, 3, &[NOW + DAY; 3]);
         assert_eq!(clock.step(), None);
+    }
+
+    #[test]
+    fn only_voter_follows_a_jump_of_more_than_a_day_after_five_minutes() {
+        let mut clock = of_voters(1);
+        let mut stamp_at = |steady_ms, epoch| {
+            show(&mut clock, steady_ms, &[epoch]);
+            (clock.next_stamp_ms() - steady_ms, clock.doubt().map(|doubt| doubt.left_ms))
+        };
+        assert_eq!(stamp_at(0, NOW), (NOW, None));
+        assert_eq!(stamp_at(1_000, NOW + 20 * DAY), (NOW, Some(DOUBT_MS)));
+        assert_eq!(stamp_at(9_000, NOW), (NOW, None), "the clock is corrected");
+
+        assert_eq!(stamp_at(10_000, NOW + 20 * DAY), (NOW, Some(DOUBT_MS)));
+        assert_eq!(stamp_at(9_000 + DOUBT_MS, NOW + 20 * DAY), (NOW, Some(1_000)));
+        assert_eq!(stamp_at(10_000 + DOUBT_MS, NOW + 20 * DAY), (NOW + 20 * DAY, None));
+        assert_eq!(stamp_at(11_000 + DOUBT_MS, NOW + 21 * DAY), (NOW + 21 * DAY, None));
     }
 
     #[test]

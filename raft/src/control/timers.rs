@@ -8,6 +8,7 @@
 //! The effects of tables wait for no tick: each answer of the state machine, the end of an attempt and the end of a
 //! round lead to the next step at once.
 
+use protocol::client::backups::age_text;
 use protocol::client::effects::{
     EffectsAnswer, EffectsRequest, EffectsStatus, MAX_SHOWN_EFFECTS, WaitingEffect,
 };
@@ -16,7 +17,7 @@ use protocol::machine::agenda::{Agenda, LEVEL, MAX_LISTED_EFFECTS, Position, Rep
 use tokio::sync::watch;
 
 use super::actions::{Actions, OwnEntry};
-use super::clock::Step;
+use super::clock::{Doubt, Step};
 use super::effects::Effects;
 use super::failed_work::FailedWork;
 use super::view::{HOUR_MS, View};
@@ -431,6 +432,15 @@ pub(super) fn set_time_back(view: &View<'_>, actions: &mut Actions) {
 
 /// Returns a sentence if the clocks of a majority have stepped. The others would look wrong.
 pub(crate) fn clock_step(view: &View<'_>) -> Option<String> {
+    if let Some(Doubt { ahead_ms, left_ms }) = view.clock.doubt() {
+        return Some(format!(
+            "the clock of the only voter has jumped {} ahead. Unless it is corrected, the cluster's time follows \
+             in {} s, and the timers of that time fire",
+            age_text(ahead_ms),
+            left_ms.div_ceil(1000)
+        ));
+    }
+
     let Step { ahead_ms, moved, stayed } = view.clock.step()?;
     let [moved, stayed] = [moved, stayed].map(|nodes| view.names(&nodes).join(", "));
     let (seconds, side) =
