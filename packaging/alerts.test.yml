@@ -235,6 +235,22 @@ tests:
         exp_samples:
           - {labels: '{alertname="OutriggerEffectsHeld"}', value: 1}
 
+  - name: a leak names its node, and a long workflow its function
+    interval: 1m
+    input_series:
+      - {series: 'outrigger_node_info{job="outrigger", instance="a1", cluster="a", name="n1"}', values: 1x60}
+      - {series: 'outrigger_node_info{job="outrigger", instance="a2", cluster="a", name="n2"}', values: 1x60}
+      - {series: 'outrigger_program_leaks{job="outrigger", instance="a1", process="queries", leak="files"}', values: 1x60}
+      - {series: 'outrigger_program_leaks{job="outrigger", instance="a2", process="queries", leak="files"}', values: 0x60}
+      - {series: 'outrigger_workflow_near_limit{job="outrigger", instance="a1", name="dunning"}', values: 1x60}
+      - {series: 'outrigger_workflow_near_limit{job="outrigger", instance="a2", name="dunning"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (alertname, name) (ALERTS{alertname=~".*(Leaks|NearLimit)"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="OutriggerProgramLeaks", name="n1"}', value: 1}
+          - {labels: '{alertname="OutriggerWorkflowNearLimit", name="dunning"}', value: 1}
+
   - name: pauses fire only their own alerts
     interval: 1m
     input_series:

@@ -237,7 +237,7 @@ groups:
           summary: "All effects of cluster {{ $labels.cluster }} are paused, says its leader {{ $labels.name }}"
           description: Ask the operator whom `outrigger status` names, and see "After a bad deployment". `outrigger resume --effects` ends the pause.
 
-      # From here to OutriggerWorkflowsFailed, `name` is the name of a function, and one alert stands for all nodes.
+      # From here to OutriggerWorkflowNearLimit, `name` is the name of a function, and one alert stands for all nodes.
       - alert: OutriggerFunctionPaused
         expr: |
           group by (cluster, name) (
@@ -327,6 +327,24 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} has failed or parked workflows of the name {{ $labels.name }}: {{ $value }}"
           description: Run `outrigger workflows --state failed`, and the same with `parked`. Fix the program and run `outrigger upgrade`, or retry or drop each workflow. After a rollback, see "After a bad deployment".
+
+      - alert: OutriggerWorkflowNearLimit
+        expr: |
+          group by (cluster, name) (
+            (outrigger_workflow_near_limit == 1) * on (job, instance) group_left (cluster) outrigger:node)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A workflow {{ $labels.name }} of cluster {{ $labels.cluster }} nears its limit of 1,000 steps"
+          description: Deploy a version that ends each round with `flow.again`. `outrigger status` names the workflow. See "A workflow nears its limit".
+
+      - alert: OutriggerProgramLeaks
+        expr: (outrigger_program_leaks == 1) * on (job, instance) group_left (cluster, name) outrigger:node
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The program on {{ $labels.name }} of cluster {{ $labels.cluster }} leaks {{ $labels.leak }} in its {{ $labels.process }}"
+          description: The node must replace that process again and again. See "The program leaks".
 
       # One node that knows of a backup is enough.
       - alert: OutriggerBackupMissing

@@ -28,7 +28,7 @@ const LAYERS: [(&str, &str); 9] = [
     ),
     (
         "state-machine",
-        "checksum crash_point executable files mutex machine runs_once attachment any_machine mishaps host \
+        "checksum crash_point executable files mutex replaced machine runs_once attachment any_machine mishaps host \
          worker kv register server settings tables versions program with_tables own_state \
          any_program bindings repair daemon_error directory_lock trials daemon process \
          test_support internal lib main",

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import atexit
+import functools
 import os
 import shutil
 import subprocess
@@ -36,6 +38,14 @@ _FOR_OPERATORS = "An admin can allow that with --write"
 _FOR_TESTS = "To prepare rows, use connect() of the sandbox"
 
 
+@functools.cache
+def _migrated_tables() -> str:
+    """The node keeps migrated tables there for the next test. It creates the directory only if it needs it."""
+    directory = os.path.join(tempfile.gettempdir(), f"outrigger-{os.urandom(16).hex()}")
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    return directory
+
+
 def _declare(app: App) -> dict[str, Any]:
     if (tables := app._declare())["flaws"]:
         raise TypeError(tables["flaws"][0])
@@ -63,8 +73,9 @@ class Sandbox(Caller):
             raise FileNotFoundError("the command outrigger is not on the PATH")
         self._app, self._last = app, dict[str, Any]()
         self._directory = tempfile.TemporaryDirectory()
+        variables = os.environ | {"STARTED_WITH_OUTRIGGER_MIGRATED_TABLES": _migrated_tables()}
         # It ends with its input. Ctrl-C in a debugger must not end it.
-        self._node = subprocess.Popen([command, "simulate-tables", self._directory.name],
+        self._node = subprocess.Popen([command, "simulate-tables", self._directory.name], env=variables,
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
         try:
             if data is not None:

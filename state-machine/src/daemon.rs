@@ -40,7 +40,7 @@ use crate::program::socket::SocketLauncher;
 use crate::register::Register;
 use crate::repair::{self, Repairs};
 use crate::server::Connection;
-use crate::settings::{Config, DEFAULT_QUERY_WORKERS, MachineKind, ProcessConfig};
+use crate::settings::{Config, MachineKind, ProcessConfig, ProgramConfig};
 use crate::with_tables::Setup;
 use crate::worker::{self, Ended, MachineHandle, Panic};
 
@@ -59,14 +59,13 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// # Errors
 /// [`DaemonError`]. Acknowledged entries are not affected.
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), DaemonError> {
-    run_with(config, true, DEFAULT_QUERY_WORKERS, stop).await
+    run_with(config, ProgramConfig::DEFAULT, stop).await
 }
 
-/// Like [`run`]. `versions` and `max_queries` are the flags of these names.
+/// Like [`run`], with all settings.
 pub(crate) async fn run_with(
     config: Config,
-    versions: bool,
-    max_queries: usize,
+    programs: ProgramConfig,
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     let Config { process, machine, program: command, frames, answer_timeout } = config;
@@ -83,11 +82,11 @@ pub(crate) async fn run_with(
             };
             return run_machine(process, open, stop).await;
         }
-        return run_program(process, runner, versions, max_queries, stop).await;
+        return run_program(process, runner, programs, stop).await;
     }
     if !command.is_empty() {
         let runner = Runner { command, answer_timeout, launcher: |program, _, _| Ok(program) };
-        return run_program(process, runner, versions, max_queries, stop).await;
+        return run_program(process, runner, programs, stop).await;
     }
     match machine {
         MachineKind::Kv => run_kv(process, stop).await,

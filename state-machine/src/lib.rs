@@ -12,6 +12,7 @@
 //! | `runs_once` | what tables can do beyond that trait: run entries on the leader, and repeat their writes |
 //! | [`host`] | order, gaps, fencing and snapshots: the same for every state machine |
 //! | `mishaps` | timers and outcomes that have failed or were refused; the rebuild without them |
+//! | `replaced` | how often the processes of a program were replaced for a leak |
 //! | `checksum` | the checksum of a state, by which copies are compared |
 //! | [`attachment`] | the owner of a state machine's data |
 //! | `repair` | sets damaged data aside, so that raft rebuilds it |
@@ -63,6 +64,7 @@ mod program;
 mod recorded;
 pub mod register;
 mod repair;
+mod replaced;
 mod runs_once;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod server;

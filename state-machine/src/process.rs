@@ -16,16 +16,18 @@ use tracing::error;
 use crate::daemon::{self, DaemonError};
 use crate::machine::{Machine, MachineError};
 use crate::program::PROGRAM_VARIABLE;
-use crate::settings::{Flags, ProcessConfig, ProcessFlags};
+use crate::settings::{Flags, ProcessConfig, ProcessFlags, ProgramConfig};
 use crate::trials::executable::{self, EXECUTABLE_VARIABLE};
 
 /// Runs the program `state-machine`.
 pub fn main() -> ExitCode {
     start(async |it: Loaded<Flags>, stop| {
-        let (config, Flags { versions, max_queries, .. }) = (it.config, it.settings);
+        let programs = ProgramConfig::of(&it.settings);
         match env::var_os(EXECUTABLE_VARIABLE) {
-            Some(file) => executable::keep(file, config.process, versions, stop).await,
-            None => daemon::run_with(config, versions, max_queries, stop).await.map(|()| 0),
+            Some(file) => {
+                executable::keep(file, it.config.process, programs.has_versions, stop).await
+            }
+            None => daemon::run_with(it.config, programs, stop).await.map(|()| 0),
         }
     })
 }

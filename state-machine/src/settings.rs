@@ -14,7 +14,8 @@ use serde::Serialize;
 
 use crate::worker::SyncPolicy;
 
-pub(crate) const DEFAULT_QUERY_WORKERS: usize = 8;
+const DEFAULT_QUERY_WORKERS: usize = 8;
+const DEFAULT_GROWTH_MIB: u64 = 256;
 /// As many queries as `raft` sends at a time.
 pub(crate) const MAX_QUERY_WORKERS: usize = 16;
 const USE_SOCKET: &str =
@@ -85,7 +86,7 @@ pub struct Flags {
     /// commands. `false` on all nodes: for a program that writes to a file that its command names,
     /// or cannot run twice on a machine
     #[arg(long, env = "OUTRIGGER_MACHINE_VERSIONS", default_value_t = true, value_parser = BoolishValueParser::new(), num_args = 0..=1, default_missing_value = "true", require_equals = true)]
-    pub(crate) versions: bool,
+    versions: bool,
 
     /// Timeout for an answer of the program, 100 to 600000 ms. Then the program is restarted. A
     /// snapshot or a restore may be without progress for 12 times as long
@@ -94,7 +95,11 @@ pub struct Flags {
 
     /// Most queries that a program with tables answers at a time, 1 to 16. Each needs a process of the program
     #[arg(long, value_name = "N", env = "OUTRIGGER_MACHINE_MAX_QUERIES", default_value_t = DEFAULT_QUERY_WORKERS, value_parser = within::<usize>(1..=MAX_QUERY_WORKERS))]
-    pub(crate) max_queries: usize,
+    max_queries: usize,
+
+    /// A process of a program with tables is replaced when its memory has grown by this much, 16 to 1048576 MiB
+    #[arg(long, value_name = "MIB", env = "OUTRIGGER_MACHINE_MAX_GROWTH_MIB", default_value_t = DEFAULT_GROWTH_MIB, value_parser = within::<u64>(16..=1 << 20))]
+    max_growth_mib: u64,
 
     /// Run the program after `--` as the state machine
     #[arg(value_name = "exec", value_parser = ["exec"])]
@@ -145,6 +150,26 @@ pub struct Config {
     pub frames: bool,
     /// Timeout for an answer of the program.
     pub answer_timeout: Duration,
+}
+
+/// The settings for the processes of a program. [`Config`] is released, and cannot get them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ProgramConfig {
+    pub(crate) has_versions: bool,
+    pub(crate) max_queries: usize,
+    pub(crate) max_growth_mib: u64,
+}
+
+impl ProgramConfig {
+    pub(crate) const DEFAULT: Self = Self {
+        has_versions: true,
+        max_queries: DEFAULT_QUERY_WORKERS,
+        max_growth_mib: DEFAULT_GROWTH_MIB,
+    };
+
+    pub(crate) fn of(&Flags { versions, max_queries, max_growth_mib, .. }: &Flags) -> Self {
+        Self { has_versions: versions, max_queries, max_growth_mib }
+    }
 }
 
 impl DaemonSettings for ProcessFlags {

@@ -1,7 +1,7 @@
 // Tests without a cluster. The node's own code runs as a subprocess: `outrigger simulate-tables`.
 
 const { execFileSync, spawn } = require('./builtins.js').childProcess;
-const { fs } = require('./builtins.js');
+const { crypto, fs } = require('./builtins.js');
 const { tmpdir } = require('./builtins.js').os;
 const { join, resolve } = require('./builtins.js').path;
 const { programOf } = require('./app.js');
@@ -198,6 +198,7 @@ function startNode() {
   const [[itsInput, output], [input, itsOutput]] = [openEnds(orders), openEnds(requests)];
   const child = spawn(executable, ['simulate-tables', tables], {
     stdio: [itsInput, itsOutput, 'inherit'],
+    env: { ...process.env, STARTED_WITH_OUTRIGGER_MIGRATED_TABLES: migratedTables() },
   });
   child.on('error', () => {}).unref(); // The missing pid tells it earlier.
   for (const it of [itsInput, itsOutput]) fs.closeSync(it);
@@ -211,6 +212,18 @@ function startNode() {
   if (child.pid) return { pipe: new Pipe(input, output), stop };
   stop();
   throw new Error(`cannot start ${executable}`);
+}
+
+/** @type {string | undefined} */
+let migrated;
+
+/** The node keeps migrated tables there for the next test. It creates the directory only if it needs it. */
+function migratedTables() {
+  if (migrated) return migrated;
+  const directory = join(tmpdir(), `outrigger-${crypto.randomUUID()}`);
+  process.once('exit', () => fs.rmSync(directory, { recursive: true, force: true }));
+  migrated = directory;
+  return directory;
 }
 
 /** Returns the ends for reading and for writing. @param {string} fifo */

@@ -6,6 +6,8 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
+use crate::machine::failure::one_line;
+
 /// The upper bounds of [`Function::buckets`]. A last bucket has the slower calls.
 pub const BOUNDS_US: [u64; 11] = [
     250, 1_000, 2_500, 10_000, 25_000, 100_000, 250_000, 1_000_000, 2_500_000, 10_000_000,
@@ -15,6 +17,8 @@ pub const BOUNDS_US: [u64; 11] = [
 pub const MAX_FAILURES: usize = 50;
 /// A function that has failed so often in a row is broken. Fewer failures can be those of one bad request.
 pub const BROKEN_AFTER: u64 = 3;
+/// Most steps in the journal of a workflow, because each wake-up replays all of it.
+pub const MAX_STEPS: u32 = 1000;
 /// A warning about a function stays for this long after its last cause.
 const WARNING_MS: u64 = 3_600_000;
 
@@ -30,6 +34,57 @@ pub struct Functions {
     pub given_up: Vec<GivenUp>,
     /// The versions whose work an operator has paused.
     pub paused_versions: Vec<String>,
+    /// For each of some functions: one of its workflows that near [`MAX_STEPS`].
+    pub long_workflows: Vec<LongWorkflow>,
+    /// Of the processes of the program on this node.
+    pub replacements: Vec<Replacements>,
+}
+
+/// A running workflow with a long journal.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LongWorkflow {
+    /// Of its function.
+    pub name: String,
+    /// Of the workflow.
+    pub id: String,
+    /// In its journal.
+    pub steps: u32,
+}
+
+/// What a process of a program is for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[allow(missing_docs, reason = "they are the words of the manual")]
+pub enum Duty {
+    #[default]
+    Commands,
+    Queries,
+    Effects,
+}
+
+/// What a process has too much of.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[allow(missing_docs, reason = "they are the words of the manual")]
+pub enum Leak {
+    #[default]
+    Memory,
+    Files,
+}
+
+/// How often the processes with one duty were replaced for one leak.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Replacements {
+    /// Of the processes.
+    pub duty: Duty,
+    /// Why they were replaced.
+    pub leak: Leak,
+    /// Since `state-machine` has started.
+    pub count: u64,
+    /// Whether that has been needed often lately.
+    pub is_frequent: bool,
 }
 
 /// The newest effect of a name that has failed at its last try.
@@ -179,6 +234,47 @@ impl Kind {
     }
 }
 
+impl Duty {
+    /// Returns the word for metrics and logs.
+    pub fn word(self) -> &'static str {
+        ["commands", "queries", "effects"][self as usize]
+    }
+}
+
+impl Leak {
+    /// Returns the word for metrics and logs.
+    pub fn word(self) -> &'static str {
+        ["memory", "files"][self as usize]
+    }
+}
+
+impl LongWorkflow {
+    fn warning(&self) -> String {
+        let Self { name, id, steps } = self;
+        format!(
+            "the workflow {} has {steps} of at most {MAX_STEPS} steps, and others of {name} may have as many. \
+             Deploy a version that ends each round with flow.again, before they fail",
+            one_line(id)
+        )
+    }
+}
+
+impl Replacements {
+    fn warning(&self) -> String {
+        let advice = match self.leak {
+            Leak::Memory => "Find the leak, or raise --max-growth-mib of state-machine",
+            Leak::Files => {
+                "Close the files and connections that it opens, or raise the limit of open files"
+            }
+        };
+        let leak = self.leak.word();
+        let duty = self.duty.word();
+        format!(
+            "the program leaks {leak}, so its process for {duty} must be replaced again and again. {advice}"
+        )
+    }
+}
+
 impl Counts {
     /// Adds other calls.
     pub fn add(&mut self, other: Self) {
@@ -221,7 +317,7 @@ impl Failure {
 }
 
 impl Functions {
-    /// Returns a sentence for each function that is broken, and for each one whose effects were given up.
+    /// Returns a sentence for each function that is broken or whose effects were given up, and for each limit that is near.
     pub fn warnings(&self, now_ms: u64) -> impl Iterator<Item = String> {
         let recent =
             self.functions.iter().filter(move |it| now_ms.abs_diff(it.troubled_ms) < WARNING_MS);
@@ -252,7 +348,9 @@ impl Functions {
         let paused = self.paused_versions.iter().map(|version| {
             format!("the work of version {version} is paused. To go on: outrigger resume --version {version}")
         });
-        paused.chain(counted).chain(remembered)
+        let long = self.long_workflows.iter().map(LongWorkflow::warning);
+        let leaks = self.replacements.iter().filter(|it| it.is_frequent).map(Replacements::warning);
+        paused.chain(long).chain(leaks).chain(counted).chain(remembered)
     }
 
     /// Adds the calls of another node. The queues stay, because all nodes have the same.

@@ -19,8 +19,10 @@ use crate::program::instance::successor::Successor;
 use crate::program::lock::LOCK_FILE;
 use crate::program::process::CommandLine;
 use crate::program::shared_effects::SharedEffects;
+use crate::program::starts::Starts;
+use crate::program::upkeep::{Post, Upkeep};
 use crate::program::{Instance, Launcher, Open};
-use crate::settings::ProcessConfig;
+use crate::settings::{ProcessConfig, ProgramConfig};
 use crate::tables;
 use crate::trials::service::{Keeper, Starter, TrialEnd};
 use crate::versions::VersionStore;
@@ -84,8 +86,7 @@ impl<L: Launcher> Starter for Runner<L> {
 pub(super) async fn run_program<L: Launcher>(
     config: ProcessConfig,
     runner: Runner<L>,
-    has_versions: bool,
-    max_queries: usize,
+    ProgramConfig { has_versions, max_queries, max_growth_mib }: ProgramConfig,
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     let (runner, (locked, is_locked)) = (Arc::new(runner), oneshot::channel());
@@ -96,15 +97,21 @@ pub(super) async fn run_program<L: Launcher>(
         ["effects", "queries", "next"].map(|name| config.data_dir.join(name));
     let open = |directory: &Path| {
         let _ = locked.send(());
-        let program = runner.open(directory, choice.clone())?;
+        let upkeep = Arc::new(Upkeep::new(max_growth_mib));
+        let starts = Arc::new(Starts::new());
+        let program = runner.open(directory, choice.clone())?.with_upkeep(&upkeep);
+
         let open_worker = move |directory: &Path, version: Option<Version>| {
             let choice = choice.as_ref().zip(version).map(|(choice, it)| choice.apart(it));
-            runner.open(directory, choice).map_err(|error| MachineError::Program(error.to_string()))
+            let worker = runner.open(directory, choice);
+            let worker = worker.map_err(|error| MachineError::Program(error.to_string()))?;
+            Ok(worker.with_upkeep(&upkeep).with_starts(&starts))
         };
         let open_worker: Arc<Open<L>> = Arc::new(open_worker);
         let shared = SharedEffects::new(effects.join("shared"), Arc::clone(&open_worker));
         let program = program.with_performer(EffectWorkers::new(effects, Arc::clone(&open_worker)));
-        let program = program.with_successor(Successor::new(&next, Arc::clone(&open_worker)));
+        let program =
+            program.with_successor(Successor::new(Post::Commands, &next, Arc::clone(&open_worker)));
         let setup = Setup::for_node(Some(QueryWorkers::new(queries, open_worker, max_queries)));
         Ok(any_program(program, setup.with_shared_effects(shared)))
     };

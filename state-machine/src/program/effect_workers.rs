@@ -1,7 +1,7 @@
 //! Further processes of a program, which perform its effects.
 //!
 //! Each process has one effect at a time. So a program needs no threads, and an effect that hangs
-//! can be killed alone. Processes are started when they are needed, and end when they are not.
+//! can be killed alone. Processes are started when they are needed, and end when they are not, or when they leak.
 //! All that a process has started ends with it.
 
 use std::fs;
@@ -24,6 +24,7 @@ use super::launcher::Launcher;
 use super::lock::{self, LOCK_FILE};
 use super::performer::Performer;
 use super::processes::spawn;
+use super::upkeep::Post;
 use crate::attachment::Attachment;
 use crate::machine::MachineError;
 
@@ -70,7 +71,7 @@ impl<L: Launcher> EffectWorkers<L> {
             let directory = self.directory.join(number.to_string());
             let (runs, thread) = mpsc::sync_channel(0);
             spawn("effects", move || {
-                work(&queue, &flag, &directory, &*open);
+                work(Post::EffectWorker(number), &queue, &flag, &directory, &*open);
                 drop(runs);
             })?;
             self.slots.push(Slot { jobs, is_busy, thread });
@@ -131,7 +132,13 @@ impl<L: Launcher> Drop for EffectWorkers<L> {
     }
 }
 
-fn work<L: Launcher>(jobs: &Receiver<Job>, is_busy: &AtomicBool, directory: &Path, open: &Open<L>) {
+fn work<L: Launcher>(
+    post: Post,
+    jobs: &Receiver<Job>,
+    is_busy: &AtomicBool,
+    directory: &Path,
+    open: &Open<L>,
+) {
     let (mut process, lock) = (None, directory.join(LOCK_FILE));
     loop {
         match jobs.recv_timeout(IDLE_LIMIT) {
@@ -143,6 +150,12 @@ fn work<L: Launcher>(jobs: &Receiver<Job>, is_busy: &AtomicBool, directory: &Pat
                     && process.is_some()
                     && lock::descendants(&lock).len() > 1
                 {
+                    end(process.take(), &lock);
+                }
+                if let Some(program) = &mut process
+                    && let Some(wear) = program.wear(post, 0)
+                {
+                    program.note_replaced(post, wear);
                     end(process.take(), &lock);
                 }
                 is_busy.store(false, Ordering::Release);

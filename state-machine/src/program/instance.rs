@@ -2,6 +2,7 @@
 
 mod blame;
 mod hello;
+mod renewal;
 mod requests;
 pub(crate) mod successor;
 
@@ -21,6 +22,8 @@ use super::launcher::Launcher;
 use super::limits::CHECK_INTERVAL;
 use super::performer::Performer;
 use super::running::{Conversation, Running};
+use super::starts::Starts;
+use super::upkeep::Upkeep;
 use crate::files::create_directory;
 use crate::machine::{Attachment, MachineError};
 use crate::tables::Declaration;
@@ -51,8 +54,12 @@ pub(crate) struct Instance<L: Launcher> {
     last_needed: Option<Version>,
     /// `None` in trials and checks, so they cannot carry out an effect.
     effect_worker: Option<Box<dyn Performer>>,
-    /// Only the program of a node has one.
+    /// Only the processes of a node for commands and for queries have one.
     successor: Option<Successor<L>>,
+    /// `None` in trials, checks and simulations.
+    upkeep: Option<Arc<Upkeep>>,
+    /// Only a worker waits for its turn.
+    starts: Option<Arc<Starts>>,
 }
 
 impl<L: Launcher> Instance<L> {
@@ -77,6 +84,8 @@ impl<L: Launcher> Instance<L> {
             last_needed: None,
             effect_worker: None,
             successor: None,
+            upkeep: None,
+            starts: None,
         })
     }
 
@@ -86,6 +95,18 @@ impl<L: Launcher> Instance<L> {
 
     pub(crate) fn with_successor(self, successor: Successor<L>) -> Self {
         Self { successor: Some(successor), ..self }
+    }
+
+    pub(crate) fn with_upkeep(self, upkeep: &Arc<Upkeep>) -> Self {
+        Self { upkeep: Some(Arc::clone(upkeep)), ..self }
+    }
+
+    pub(crate) fn with_starts(self, starts: &Arc<Starts>) -> Self {
+        Self { starts: Some(Arc::clone(starts)), ..self }
+    }
+
+    pub(crate) fn upkeep(&self) -> Option<&Upkeep> {
+        self.upkeep.as_deref()
     }
 
     pub(crate) fn with_performer(self, worker: impl Performer) -> Self {
@@ -166,7 +187,7 @@ impl<L: Launcher> Instance<L> {
 
     fn launch(&mut self, owner: &Attachment) -> Result<(), ProgramError> {
         let successor = self.needed().zip(self.successor.as_mut());
-        let running = match successor.and_then(|(needed, it)| it.take(needed, owner)) {
+        let running = match successor.and_then(|(needed, it)| it.take(Some(needed), owner)) {
             Some(running) => {
                 info!(
                     target: LOG_TARGET,
@@ -174,10 +195,19 @@ impl<L: Launcher> Instance<L> {
                 );
                 Running { started: self.launcher.now(), ..running }
             }
-            None => self.start_process(owner)?,
+            None => self.start_measured(owner)?,
         };
         self.running = Some(running);
         Ok(())
+    }
+
+    fn start_measured(&mut self, owner: &Attachment) -> Result<Running<L::Running>, ProgramError> {
+        let mut running = match self.starts.clone() {
+            Some(starts) => starts.in_turn(|| self.start_process(owner))?,
+            None => self.start_process(owner)?,
+        };
+        running.gauge = self.gauge_of(&mut running);
+        Ok(running)
     }
 
     /// Stops a program that has started but cannot be used. That counts as a start that has failed.
@@ -205,9 +235,19 @@ impl<L: Launcher> Instance<L> {
         }
         let Some(running) = &self.running else { return Ok(None) };
         running.conversation.borrow_mut().check()?;
-        if let Some((successor, choice)) = self.successor.as_mut().zip(self.versions.as_ref()) {
-            let next = choice.offered().filter(|it| Some(*it) != running.version);
-            successor.prepare(next.filter(|_| running.tables.is_some()), running.owner);
+
+        let Running { version, owner, .. } = *running;
+        let offered = self.versions.as_ref().and_then(Choice::offered);
+        let offered = offered.filter(|it| running.tables.is_some() && Some(*it) != version);
+        let Some(post) = self.successor.as_ref().map(Successor::post) else {
+            return Ok(Some(CHECK_INTERVAL));
+        };
+
+        // An offer can stand for days, so a leak comes first.
+        if let Some(wear) = self.wear(post, 0) {
+            self.renew(post, wear)?;
+        } else if let Some(successor) = &mut self.successor {
+            if offered.is_some() { successor.prepare(offered, owner) } else { successor.end() }
         }
         Ok(Some(CHECK_INTERVAL))
     }

@@ -200,6 +200,11 @@ impl Process {
         }
     }
 
+    /// Returns its process group, unless it has a supervisor of its own.
+    pub(super) fn group(&self) -> Option<u32> {
+        self.child.as_ref().map(ChildProcess::group)
+    }
+
     /// Returns how the program has ended, if it has closed its side for that reason.
     pub(super) fn why_ended(&mut self) -> Option<String> {
         let why = self.why_closed("standard output");

@@ -82,7 +82,7 @@ fn work_bytes(group: u32) -> u64 {
 }
 
 /// Adds the numbers after these names. A file that cannot be read counts as 0.
-fn sum_of(file: &Path, names: &[&str]) -> u64 {
+pub(super) fn sum_of(file: &Path, names: &[&str]) -> u64 {
     let number = |line: &str| {
         let rest = names.iter().find_map(|name| line.strip_prefix(name))?;
         rest.split_whitespace().next()?.parse::<u64>().ok()

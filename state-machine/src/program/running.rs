@@ -13,6 +13,8 @@ use protocol::machine::versions::Version;
 
 use super::error::ProgramError;
 use super::message::{Answer, AnyText, Encoding, MAX_LINE_BYTES, Message, Request, Terms};
+use super::upkeep::Wear;
+use super::usage::Gauge;
 use crate::attachment::Attachment;
 use crate::tables::Declaration;
 use crate::versions::Workplace;
@@ -69,6 +71,10 @@ pub(crate) struct Running<C> {
     pub(crate) encoding: Encoding,
     /// Longest line or body.
     pub(crate) max_line_bytes: usize,
+    /// Only for a program with tables on a node.
+    pub(super) gauge: Option<Gauge>,
+    /// It stays, so that a usage near its limit does not start one successor after another.
+    pub(super) wear: Option<Wear>,
     /// The last field, so that the process ends first.
     pub(super) _workplace: Option<Arc<Workplace>>,
 }

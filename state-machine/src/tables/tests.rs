@@ -3,6 +3,7 @@
 mod damage_tests;
 mod editing;
 mod importing;
+mod leaps;
 mod lists;
 mod merging;
 mod migrating;

@@ -2,27 +2,40 @@
 //!
 //! Each has one query at a time, so one that hangs is killed alone. Another process is started only
 //! when all are busy, and all but the first end when they are not needed.
+//!
+//! Reports can keep all of them busy. So one *spare* worker then answers the queries of the other functions.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use protocol::internal::live::WATCHED;
+use protocol::machine::tables::Invocation;
 use protocol::machine::versions::Version;
 use tokio::sync::oneshot;
 
 use crate::machine::{Attachment, Bytes, CommandResult, MachineError};
 use crate::mutex::locked;
 use crate::program::error::without_output;
+use crate::program::instance::successor::{self, Successor};
 use crate::program::lock::{self, LOCK_FILE};
 use crate::program::processes::spawn;
-use crate::program::{Instance, Launcher, Open};
+use crate::program::upkeep::Post;
+use crate::program::{Instance, Launcher, Open, ProgramError};
 use crate::settings::MAX_QUERY_WORKERS;
 use crate::tables::{Broken, Database, Reader, query_failed, unavailable};
 
 /// More than `raft` sends at a time.
 const MAX_JOBS: usize = 64;
 const IDLE_LIMIT: Duration = Duration::from_mins(1);
+/// Until then, an idle process is looked at so often, because its last query may have leaked.
+const IDLE_LOOK: Duration = Duration::from_secs(2);
+/// The number of the spare worker. It helps when each other worker has had its query for [`LONG_QUERY`].
+const SPARE: usize = MAX_QUERY_WORKERS;
+const LONG_QUERY: Duration = Duration::from_millis(250);
+/// In the directory of a worker.
+const SUCCESSOR: &str = "next";
 
 pub(crate) struct QueryWorkers<L: Launcher> {
     /// Has a directory for each worker.
@@ -47,16 +60,52 @@ pub(super) struct Job {
 struct Shared {
     queue: Mutex<Queue>,
     /// One for each worker.
-    wakers: [Condvar; MAX_QUERY_WORKERS],
+    wakers: [Condvar; SPARE + 1],
 }
 
 #[derive(Default)]
 struct Queue {
     jobs: VecDeque<Job>,
-    /// Number of threads. Each owns at most one process.
+    /// Number of threads, without the spare one.
     workers: usize,
+    has_spare: bool,
     idle: BTreeSet<usize>,
+    /// The query of each busy worker, and since when it has that.
+    busy: BTreeMap<usize, (Bytes, Instant)>,
     is_closed: bool,
+}
+
+/// A thread, and its process.
+struct Worker<L: Launcher> {
+    number: usize,
+    directory: PathBuf,
+    open: Arc<Open<L>>,
+    process: Option<(Instance<L>, Reader)>,
+}
+
+impl Queue {
+    fn take_job(&mut self, worker: usize) -> Option<Job> {
+        let at = if worker == SPARE { self.job_behind_reports()? } else { 0 };
+        let job = self.jobs.remove(at)?;
+        self.idle.remove(&worker);
+        self.busy.insert(worker, (job.query.clone(), Instant::now()));
+        Some(job)
+    }
+
+    /// Returns the place of a job that would wait only for the long queries of other functions.
+    fn job_behind_reports(&self) -> Option<usize> {
+        let long = self.busy.values().filter(|(_, since)| since.elapsed() >= LONG_QUERY);
+        let reports: Vec<_> = long.map(|(query, _)| function_of(query)).collect();
+        if reports.len() < self.workers {
+            return None;
+        }
+        self.jobs.iter().position(|job| !reports.contains(&function_of(&job.query)))
+    }
+}
+
+fn function_of(query: &[u8]) -> Option<&str> {
+    let query = query.strip_prefix(WATCHED.as_bytes()).unwrap_or(query);
+    Invocation::parse(query).ok().map(|invocation| invocation.name)
 }
 
 impl<L: Launcher> QueryWorkers<L> {
@@ -68,9 +117,18 @@ impl<L: Launcher> QueryWorkers<L> {
     }
 
     fn kill_all(&self) {
-        for number in 0..MAX_QUERY_WORKERS {
-            lock::end_holder(&self.directory.join(number.to_string()).join(LOCK_FILE));
+        for number in 0..=SPARE {
+            let directory = self.directory.join(number.to_string());
+            lock::end_holder(&directory.join(LOCK_FILE));
+            successor::end_leftovers(&directory.join(SUCCESSOR));
         }
+    }
+
+    fn add_worker(&self, number: usize) -> Result<(), ProgramError> {
+        let shared = Arc::clone(&self.shared);
+        let directory = self.directory.join(number.to_string());
+        let open = Arc::clone(&self.open);
+        spawn("queries", move || Worker { number, directory, open, process: None }.work(&shared))
     }
 
     pub(super) fn send(&self, job: Job) {
@@ -83,16 +141,16 @@ impl<L: Launcher> QueryWorkers<L> {
         if let Some(number) = queue.idle.pop_first() {
             self.shared.wakers[number].notify_one();
         } else if queue.workers < self.most {
-            let (shared, open, number) =
-                (Arc::clone(&self.shared), Arc::clone(&self.open), queue.workers);
-            let directory = self.directory.join(number.to_string());
-            match spawn("queries", move || work(&shared, number, &directory, &*open)) {
+            match self.add_worker(queue.workers) {
                 Ok(()) => queue.workers += 1,
-                Err(error) if number == 0 => {
+                Err(error) if queue.workers == 0 => {
                     return drop(job.reply.send(unavailable(error.to_string())));
                 }
                 Err(_others_will_do_it) => {}
             }
+        } else {
+            queue.has_spare = queue.has_spare || self.add_worker(SPARE).is_ok();
+            self.shared.wakers[SPARE].notify_one();
         }
         queue.jobs.push_back(job);
     }
@@ -106,70 +164,92 @@ impl<L: Launcher> Drop for QueryWorkers<L> {
     }
 }
 
-fn work<L: Launcher>(shared: &Shared, number: usize, directory: &Path, open: &Open<L>) {
-    let (mut process, mut queue) = (None, locked(&shared.queue));
-    while !queue.is_closed {
-        if let Some(job) = queue.jobs.pop_front() {
-            queue.idle.remove(&number);
-            drop(queue);
-            let answer = answer(&mut process, &job, directory, open);
-            // Before the answer: the next query of its client must not start another process.
-            queue = locked(&shared.queue);
-            drop(job.reply.send(answer.unwrap_or_else(|error| {
-                unavailable(without_output(&error.to_string()).to_owned())
-            })));
-            continue;
+impl<L: Launcher> Worker<L> {
+    fn work(mut self, shared: &Shared) {
+        let mut idle_since = Instant::now();
+        let mut queue = locked(&shared.queue);
+        while !queue.is_closed {
+            if let Some(job) = queue.take_job(self.number) {
+                drop(queue);
+                let answer = self.answer(&job).unwrap_or_else(|error| {
+                    unavailable(without_output(&error.to_string()).to_owned())
+                });
+                idle_since = Instant::now();
+
+                // Before the answer: the next query of its client must not start another process.
+                queue = locked(&shared.queue);
+                queue.busy.remove(&self.number);
+                drop(job.reply.send(answer));
+                continue;
+            }
+
+            if self.number != SPARE {
+                queue.idle.insert(self.number);
+            }
+            // Jobs wait only for the spare worker, which must see when the queries before them have become long.
+            let pause = match (queue.jobs.is_empty(), idle_since.elapsed() < IDLE_LIMIT) {
+                (false, _) => LONG_QUERY / 5,
+                (true, true) => IDLE_LOOK,
+                (true, false) => IDLE_LIMIT,
+            };
+            let waker = &shared.wakers[self.number];
+            let waited;
+            (queue, waited) =
+                waker.wait_timeout(queue, pause).unwrap_or_else(PoisonError::into_inner);
+            if waited.timed_out() {
+                drop(queue);
+                self.rest(idle_since.elapsed());
+                queue = locked(&shared.queue);
+            }
         }
-        queue.idle.insert(number);
-        let waited;
-        (queue, waited) = shared.wakers[number]
-            .wait_timeout(queue, IDLE_LIMIT)
-            .unwrap_or_else(PoisonError::into_inner);
-        if waited.timed_out() && number > 0 && process.is_some() {
-            drop(queue);
-            process = None;
-            queue = locked(&shared.queue);
-        } else if waited.timed_out()
-            && let Some((_, reader)) = &mut process
-        {
+        drop(queue);
+    }
+
+    /// Looks after a process that has had no query for this time.
+    fn rest(&mut self, idle: Duration) {
+        let is_needless = idle >= IDLE_LIMIT && self.number > 0;
+        self.process.take_if(|(program, _)| is_needless || program.check().is_err());
+        if let Some((_, reader)) = self.process.as_mut().filter(|_| idle >= IDLE_LIMIT) {
             reader.disconnect();
         }
     }
-    drop(queue);
-}
 
-fn answer<L: Launcher>(
-    process: &mut Option<(Instance<L>, Reader)>,
-    job: &Job,
-    directory: &Path,
-    open: &Open<L>,
-) -> Result<CommandResult, MachineError> {
-    let fits =
-        |(it, _): &mut (Instance<L>, Reader)| it.version() == job.version && it.check().is_ok();
-    let (mut program, mut reader) = if let Some(process) = process.take_if(fits) {
-        process
-    } else {
-        *process = None;
-        let mut program = open(directory, job.version)?;
-        program.start(&job.owner)?;
-        (program, Reader::new(Arc::clone(&job.database), job.owner.cluster))
-    };
-    let no_tables = || MachineError::Program("the program has no tables any more".to_owned());
-    let declaration = program.declaration().ok_or_else(no_tables)?;
-    match reader.answer((&program, declaration), &job.query, job.time_ms, job.patience) {
-        Ok(result) => {
-            *process = Some((program, reader));
-            Ok(result)
+    /// Returns a process that can take this job: the present one, its successor, or a new one.
+    fn process_for(&mut self, job: &Job) -> Result<(Instance<L>, Reader), MachineError> {
+        if let Some((mut program, reader)) = self.process.take()
+            && program.version() == job.version
+            && program.check().is_ok()
+        {
+            return Ok((program, reader));
         }
-        Err(broken) => {
-            // Kills the process.
-            program.recover(MachineError::Program(format!("in a query: {broken}")))?;
-            let is_to_blame = !matches!(broken, Broken::Other(_));
-            Ok(if is_to_blame {
-                query_failed(broken.to_string())
-            } else {
-                unavailable(broken.to_string())
-            })
+
+        let post = Post::QueryWorker(self.number);
+        let successor =
+            Successor::new(post, &self.directory.join(SUCCESSOR), Arc::clone(&self.open));
+        let mut program = (self.open)(&self.directory, job.version)?.with_successor(successor);
+        program.start(&job.owner)?;
+        Ok((program, Reader::new(Arc::clone(&job.database), job.owner.cluster)))
+    }
+
+    fn answer(&mut self, job: &Job) -> Result<CommandResult, MachineError> {
+        let (mut program, mut reader) = self.process_for(job)?;
+        let no_tables = || MachineError::Program("the program has no tables any more".to_owned());
+        let declaration = program.declaration().ok_or_else(no_tables)?;
+        match reader.answer((&program, declaration), &job.query, job.time_ms, job.patience) {
+            Ok(result) => {
+                self.process = Some((program, reader));
+                Ok(result)
+            }
+            Err(broken) => {
+                // Kills the process.
+                program.recover(MachineError::Program(format!("in a query: {broken}")))?;
+                let is_to_blame = !matches!(broken, Broken::Other(_));
+                Ok(if is_to_blame {
+                    query_failed(broken.to_string())
+                } else {
+                    unavailable(broken.to_string())
+                })
+            }
         }
     }
 }

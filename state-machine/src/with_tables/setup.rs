@@ -83,6 +83,9 @@ impl<L: Launcher> Setup<L> {
     ) -> Result<(), MachineError> {
         let Some(declaration) = program.declaration() else { return Ok(()) };
         self.tend(tables)?;
+        if let Some(upkeep) = program.upkeep() {
+            tables.database().numbers.follow(&upkeep.replaced);
+        }
         let is_started_by_node = self.queries.is_some();
         // Without an old migration to repeat, a refusal need not wait for the level of an entry.
         let is_new = is_started_by_node

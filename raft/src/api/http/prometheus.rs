@@ -19,7 +19,9 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use protocol::client::archive::ArchiveNote;
 use protocol::client::backups::Backups;
-use protocol::internal::functions::{BOUNDS_US, Counts, Function, Kind, Queue};
+use protocol::internal::functions::{
+    BOUNDS_US, Counts, Function, Functions, Kind, Queue, Replacements,
+};
 use protocol::machine::versions::Stage;
 use protocol::task::spawn_blocking;
 use tokio::sync::Semaphore;
@@ -49,7 +51,7 @@ pub(super) async fn metrics(api: Api) -> Result<Response, Problem> {
     let (resources, functions) = tokio::join!(timeout(DISK_WAIT, resources(&api)), functions);
     let scrape = Scrape {
         resources: resources.ok().flatten().unwrap_or_default(),
-        functions: functions.ok().flatten().unwrap_or_default().functions,
+        functions: functions.ok().flatten().unwrap_or_default(),
         cluster: api.shared().node.cluster(),
         status: core_status(&api).await?,
         readiness: readiness(&api).await?,
@@ -87,7 +89,7 @@ async fn resources(api: &Api) -> Option<Resources> {
 #[derive(Debug)]
 struct Scrape {
     resources: Resources,
-    functions: Vec<Function>,
+    functions: Functions,
     cluster: Option<u128>,
     status: Status,
     readiness: Readiness,
@@ -113,6 +115,7 @@ impl Collector for Scrape {
         self.encode_deployment(&mut page)?;
         self.encode_effects(&mut page)?;
         self.encode_functions(&mut page)?;
+        self.encode_limits_of_program(&mut page)?;
         self.encode_raft(&mut page)?;
         self.encode_requests(&mut page)?;
         self.encode_log(&mut page)?;
@@ -186,23 +189,37 @@ impl Scrape {
     }
 
     fn encode_functions(&self, page: &mut Page<'_>) -> fmt::Result {
-        if self.functions.is_empty() {
+        let functions = &self.functions.functions;
+        if functions.is_empty() {
             return Ok(());
         }
-        let counts = |value: fn(&Counts) -> u64| self.functions.iter().map(move |it| (labels_of(it), value(&it.counts)));
-        let queues = |value: fn(&Queue) -> u64| self.functions.iter().filter_map(move |it| Some((labels_of(it), value(&it.queue?))));
+        let counts = |value: fn(&Counts) -> u64| functions.iter().map(move |it| (labels_of(it), value(&it.counts)));
+        let queues = |value: fn(&Queue) -> u64| functions.iter().filter_map(move |it| Some((labels_of(it), value(&it.queue?))));
         let ages = queues(|it| it.age_ms).map(|(labels, ms)| (labels, Duration::from_millis(ms).as_secs_f64()));
         page.labelled_counters("outrigger_function_calls", "Calls of a function that the program of this node has run", counts(|it| it.calls))?;
         page.labelled_counters("outrigger_function_refusals", "Those of them that the program has refused", counts(|it| it.refusals))?;
         page.labelled_counters("outrigger_function_failures", "Those of them that have raised an exception, or broken a limit", counts(|it| it.failures))?;
-        let of = |value: fn(&Function) -> u64| self.functions.iter().map(move |it| (labels_of(it), value(it)));
+        let of = |value: fn(&Function) -> u64| functions.iter().map(move |it| (labels_of(it), value(it)));
         page.labelled("outrigger_function_failures_in_row", "Failures since the last success of this version", of(|it| it.failures_in_row))?;
         let given_up = of(|it| it.given_up).filter(|([(_, kind), _], _)| *kind == Kind::Effect.word());
         page.labelled_counters("outrigger_function_given_up", "Effects that have failed at their last try", given_up)?;
-        page.times_of("outrigger_function_seconds", "Time of these calls in the program", &self.functions)?;
+        page.times_of("outrigger_function_seconds", "Time of these calls in the program", functions)?;
         page.labelled("outrigger_function_waiting", "Timers, effects or workflows of this name that wait", queues(|it| it.waiting))?;
         page.labelled("outrigger_function_failed", "Those that have failed or are parked, and need an operator or a new version", queues(|it| it.failed))?;
         page.labelled("outrigger_function_age_seconds", "Age of the oldest one that waits; for a timer, how long it is overdue", ages)
+    }
+
+    fn encode_limits_of_program(&self, page: &mut Page<'_>) -> fmt::Result {
+        let Functions { long_workflows, replacements, .. } = &self.functions;
+        if replacements.is_empty() {
+            return Ok(());
+        }
+        let labels = |it: &Replacements| [("process", it.duty.word()), ("leak", it.leak.word())];
+        let counts = replacements.iter().map(|it| (labels(it), it.count));
+        let frequent = replacements.iter().map(|it| (labels(it), u64::from(it.is_frequent)));
+        page.labelled_counters("outrigger_program_replacements", "Processes of the program that were replaced for their memory or their files", counts)?;
+        page.labelled("outrigger_program_leaks", "1 if that has been needed often lately", frequent)?;
+        page.flags("outrigger_workflow_near_limit", "1 for a function with a workflow that nears its limit of steps", "name", long_workflows.iter().map(|it| &it.name))
     }
 
     fn encode_raft(&self, page: &mut Page<'_>) -> fmt::Result {

@@ -118,6 +118,7 @@ fn for_client(server: &ClientServer, mut all: Functions) -> Functions {
     if server.check_unlimited("").is_err() {
         all.failures.clear();
         all.given_up.clear();
+        all.long_workflows.iter_mut().for_each(|workflow| workflow.id.clear());
         all.functions.iter_mut().for_each(|it| it.slow = None);
     }
     all

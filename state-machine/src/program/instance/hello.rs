@@ -45,6 +45,8 @@ impl<L: Launcher> Instance<L> {
                 Encoding::Lines => DEFAULT_LINE_BYTES,
                 Encoding::Frames => MAX_BODY_BYTES,
             },
+            gauge: None,
+            wear: None,
             _workplace: plan.as_ref().and_then(Plan::workplace),
         };
         let own_directory = self.directory.join("program");

@@ -2,7 +2,8 @@
 //!
 //! Only the death of its process ends an effect for certain. So a process with an effect that is overdue *retires*: new
 //! effects go to a new process, and the old one is killed when its other effects have ended. Only then has the overdue
-//! attempt failed, so that it never runs beside its next try. A process of another version retires, too.
+//! attempt failed, so that it never runs beside its next try. A process of another version retires, too, and so does one that
+//! leaks, once its successor is ready.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,7 @@ use crate::program::message::{Answer, Encoding, Message, Terms};
 use crate::program::process::Process;
 use crate::program::processes::spawn;
 use crate::program::running::Conversation;
+use crate::program::upkeep::Post;
 
 /// With one more, the oldest is killed although it has effects.
 const MAX_PROCESSES: usize = 4;
@@ -39,6 +41,8 @@ const GRACE: Duration = Duration::from_secs(1);
 const IDLE_LIMIT: Duration = Duration::from_mins(1);
 /// After a start that has failed, effects fail for this time without another start.
 const START_PAUSE: Duration = Duration::from_millis(500);
+/// After the start of its successor has failed, a process that leaks goes on for this long.
+const RENEWAL_PAUSE: Duration = Duration::from_secs(30);
 
 pub(super) enum News {
     Job(Box<Job>, Limits),
@@ -235,13 +239,40 @@ impl<L: Launcher> Crew<L> {
             {
                 return Err(MachineError::Program(why.clone()));
             }
-            let started = self
-                .start(owner, version)
-                .map_err(|why| format!("its process does not start: {why}"));
-            self.failure = started.as_ref().err().map(|why| (why.clone(), Instant::now()));
-            started.map_err(MachineError::Program)?;
+            return self.try_start(owner, version);
         }
+        self.renew(owner, version);
         Ok(())
+    }
+
+    /// Lets the newest process retire if it leaks, and another one starts. For that, no process is killed.
+    fn renew(&mut self, owner: &Attachment, version: Option<Version>) {
+        let has_failed = self.failure.as_ref().is_some_and(|(_, at)| at.elapsed() < RENEWAL_PAUSE);
+        if has_failed || self.workers.len() == MAX_PROCESSES {
+            return;
+        }
+        let post = Post::Crew(self.first_place);
+        let at = self.workers.len() - 1;
+        let Worker { program, attempts, .. } = &mut self.workers[at];
+
+        if let Some(wear) = program.wear(post, attempts.len())
+            && self.try_start(owner, version).is_ok()
+        {
+            self.workers[at].is_retired = true;
+            self.workers[at].program.note_replaced(post, wear);
+        }
+    }
+
+    /// Like [`Self::start`], and remembers a failure.
+    fn try_start(
+        &mut self,
+        owner: &Attachment,
+        version: Option<Version>,
+    ) -> Result<(), MachineError> {
+        let started =
+            self.start(owner, version).map_err(|why| format!("its process does not start: {why}"));
+        self.failure = started.as_ref().err().map(|why| (why.clone(), Instant::now()));
+        started.map_err(MachineError::Program)
     }
 
     fn start(&mut self, owner: &Attachment, version: Option<Version>) -> Result<(), MachineError> {

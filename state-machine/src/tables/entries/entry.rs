@@ -27,6 +27,7 @@ use crate::mishaps::FAILURES_PER_ENTRY;
 use crate::tables::schema::{editions, schedules};
 use crate::tables::sql::{CONSTRAINT, Failure, Journal, Secret, Sql};
 use crate::tables::work::edits::{self, Script};
+use crate::tables::work::leaps::{self, Moment};
 use crate::tables::work::workflows::{self, Agent};
 use crate::tables::work::{
     self, Answers, Broken, End, Followers, Kind, OneRequest, Ran, Rules, Run, Task, given_up,
@@ -164,8 +165,10 @@ impl<'a, M: Manner> Step<'a, M> {
             self.follow_pauses(edit.as_ref())?;
         }
         self.budget.is_for_replays = edit.is_none() && event == Some(Event::default());
-        if let Some(back_ms) = event.as_ref().and_then(|event| event.back_ms) {
-            work::set_back(&self.tables.sql, back_ms)?;
+        let now = Moment { index: self.index, time_ms: self.time_ms, last_ms: self.tables.time_ms };
+        if let Some(event) = &event
+            && leaps::follow(&self.tables.sql, event, now)?
+        {
             self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
         }
         self.fire_timers()?;

@@ -39,7 +39,7 @@ use super::sql::{Sql, disk, failure};
 use super::storage::{OPENING, Storage};
 use super::work::numbers::Remembered;
 use super::work::origins::Paused;
-use super::work::{self, EffectTerms, given_up};
+use super::work::{self, EffectTerms, given_up, workflows};
 use crate::machine::{Agenda, Callers, Effect, LogId, MachineError, Position};
 use crate::mishaps::Mishaps;
 
@@ -160,6 +160,11 @@ impl Tables {
             self.paused_versions.0.iter().map(|span| span.version.clone()).collect();
         let given_up = given_up::newest(&self.sql)?;
         self.database().numbers.remember(Remembered { given_up, paused_versions });
+        self.remember_long_workflows()
+    }
+
+    fn remember_long_workflows(&self) -> rusqlite::Result<()> {
+        self.database().numbers.remember_long(workflows::long_workflows(&self.sql)?);
         Ok(())
     }
 
@@ -171,7 +176,7 @@ impl Tables {
         if self.sql.db.is_autocommit() { read(&self.sql) } else { self.storage.read(read) }
     }
 
-    fn follow_level(&self) {
+    pub(super) fn follow_level(&self) {
         let has_old_rules = self.level < level::SOUND_TABLES;
         self.sql.level.set(self.level);
         self.database().has_old_rules.store(has_old_rules, Ordering::Relaxed);

@@ -56,6 +56,7 @@ pub(super) struct Changes {
     has_edited: bool,
     /// Whether [`Remembered`](work::numbers::Remembered) may have changed.
     has_news: bool,
+    has_moved_workflows: bool,
     /// Whether effects were held, released or removed without an outcome.
     has_edited_effects: bool,
     /// By how many the waiting effects have grown. To count them would take longer with each one.
@@ -75,6 +76,7 @@ impl Changes {
         let has_paused =
             has("UPDATE outrigger_versions ") || has("INSERT INTO outrigger_versions ");
         self.has_news |= has_paused || has("INSERT INTO outrigger_given_up ");
+        self.has_moved_workflows |= has("UPDATE outrigger_workflows ");
         self.has_edited_effects |= has("UPDATE outrigger_versions ") || has(work::DISCARD_EFFECT);
         for table in live::written_by(writes) {
             if !self.tables.contains(table) {
@@ -195,6 +197,8 @@ impl Tables {
         }
         if changes.has_news || changes.has_edited {
             self.remember()?;
+        } else if changes.has_moved_workflows {
+            self.remember_long_workflows()?;
         }
         for work in refused {
             self.mishaps.refused(work);

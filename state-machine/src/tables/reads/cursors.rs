@@ -4,7 +4,7 @@
 //! perhaps an `error`. The client fetches that text in numbered pages, and may ask for the last page again. Its first
 //! byte says whether more pages follow.
 //!
-//! While a cursor reads, the WAL cannot start again. So a cursor ends if its client is silent, or if the WAL gets too long.
+//! While a cursor reads, the WAL cannot start again. So a cursor ends if its client is silent, or if the disk gets short.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -18,11 +18,11 @@ use protocol::machine::tables::Refusal;
 use serde_json::json;
 
 use super::Database;
+use super::wal::SHORT_QUERY;
 use crate::mutex::locked;
 use crate::tables::sql::amounts::{Rewritten, column_name};
 use crate::tables::sql::{
-    FILE, Failure, Mode, Secret, Sql, advice, denial_of_joins, free_bytes, is_damage, rejected,
-    values,
+    Failure, Mode, Secret, Sql, advice, denial_of_joins, is_damage, rejected, values,
 };
 use crate::tables::work::edits::{place_of, statements_of};
 use crate::tables::work::{End, QUERY_LIMIT, too_slow};
@@ -31,10 +31,8 @@ const PAGE_BYTES: usize = 512 << 10;
 /// A further cursor ends the one that was not used for the longest time.
 const MAX_CURSORS: usize = 16;
 const IDLE_LIMIT: Duration = Duration::from_mins(2);
-/// A cursor ends when the WAL has grown by the second size, or by the first size and by more than the disk has free.
-const WAL_BYTES: (u64, u64) = (64 << 20, 1 << 30);
-const ENDED: &str = "the node has ended this read: its client has paused for 2 minutes, the commands have written too much \
-                     meanwhile, or another node leads now. Read again, into a file";
+const ENDED: &str = "the node has ended this read: its client has paused for 2 minutes, the disk is too short for what the \
+                     commands write meanwhile, or another node leads now. Read again, into a file";
 
 /// The one that was used last is at the end.
 #[derive(Debug, Default)]
@@ -52,8 +50,7 @@ struct Cursor {
 struct Writer {
     database: Arc<Database>,
     page_requests: Receiver<SyncSender<Bytes>>,
-    /// The size of the WAL when the read began.
-    wal_bytes: u64,
+    began: Instant,
     text: Vec<u8>,
 }
 
@@ -76,7 +73,7 @@ pub(super) fn page(
             let writer = Writer {
                 database: Arc::clone(database),
                 page_requests: heard,
-                wal_bytes: wal_bytes(database),
+                began: Instant::now(),
                 text: Vec::new(),
             };
             if let Err(error) =
@@ -214,13 +211,6 @@ impl Writer {
     }
 
     fn is_wal_too_long(&self) -> bool {
-        let (grown, free) = (wal_bytes(&self.database).saturating_sub(self.wal_bytes), || {
-            free_bytes(&self.database.path)
-        });
-        grown > WAL_BYTES.1 || grown > WAL_BYTES.0 && free().is_some_and(|free| free < grown)
+        self.began.elapsed() > SHORT_QUERY && self.database.lacks_room_for_wal()
     }
-}
-
-fn wal_bytes(database: &Database) -> u64 {
-    database.path.with_file_name(format!("{FILE}-wal")).metadata().map_or(0, |it| it.len())
 }

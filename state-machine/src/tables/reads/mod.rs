@@ -1,5 +1,5 @@
 //! What other threads read, on connections of their own: `queries`, the `cursors` of operators, and the `queues` for monitors.
-//! `wal` keeps all these reads from making the WAL too long.
+//! `wal` lets the WAL start again between these reads.
 
 mod cursors;
 pub(super) mod queries;
@@ -10,7 +10,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock, atomic::AtomicBool};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, atomic::AtomicBool};
 
 use protocol::internal::{functions::Functions, live::Written};
 use rusqlite::FileControl;
@@ -35,8 +35,7 @@ pub(crate) struct Database {
     pub(super) reverses_rows: AtomicBool,
     /// Whether the last batch was below [`protocol::level::SOUND_TABLES`]. Queries follow the rules of commands.
     pub(super) has_old_rules: AtomicBool,
-    /// Queries share it. One that finds the WAL too long takes it alone.
-    readers: RwLock<()>,
+    readers: wal::Readers,
     /// Each snapshot, comparison and cursor has a clone while it reads.
     pub(super) copying: Arc<()>,
     cursors: cursors::Cursors,

@@ -1,7 +1,7 @@
 //! A query is one read transaction, on a connection of its own.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use prost::Message;
@@ -17,6 +17,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::Xxh3;
 
+use super::wal::SHORT_QUERY;
 use super::{Database, cursors};
 use crate::machine::CommandResult;
 use crate::mutex::locked;
@@ -96,11 +97,16 @@ impl Reader {
             Ok(query) => return Ok(declaration.unknown("query", query.name).into_result()),
             Err(refusal) => return Ok(refusal.into_result()),
         };
-        let (database, limit) = (Arc::clone(&self.database), self.limit);
-        let ran = self.read(declaration, patience, |sql, index, cluster| {
+        let database = Arc::clone(&self.database);
+        let Self { cluster, limit: usual_limit, .. } = *self;
+        let mut limit = usual_limit;
+        let ran = self.read(declaration, patience, |sql, index, lacks_room| {
+            if lacks_room {
+                limit = SHORT_QUERY;
+            }
             let Invocation { name, args, .. } = &query;
             if *name == SQL_QUERY {
-                return statement(&database, sql, args, time_ms).map(Ran::Ended);
+                return statement(&database, sql, args, time_ms, limit);
             } else if *name == SIZE_QUERY {
                 return Ok(Ran::Ended(End::Value(used_bytes(sql)?.to_string().into())));
             }
@@ -118,7 +124,9 @@ impl Reader {
             Ok(Ran::Ended(End::Value(value))) => CommandResult::Done(value),
             Ok(Ran::Ended(End::Refused(refusal))) => refusal.into_result(),
             Ok(Ran::Ended(End::Raised(error) | End::Failed(error))) => query_failed(error),
+            Ok(Ran::Slow) if limit < usual_limit => query_failed(Broken::HoldsWal.to_string()),
             Ok(Ran::Slow) => query_failed(too_slow(limit)),
+            Ok(Ran::Broken(Broken::Hangs)) if limit < usual_limit => return Err(Broken::HoldsWal),
             Ok(Ran::Broken(broken)) => return Err(broken),
             Err(error) => {
                 if is_damage(&error) {
@@ -129,20 +137,19 @@ impl Reader {
         })
     }
 
-    /// Calls `read` in a transaction, with the last entry that it sees.
+    /// Calls `read` in a transaction, with the last entry that it sees, and whether the disk is too short for a long read.
     fn read(
         &mut self,
         declaration: &Declaration,
         patience: Instant,
-        read: impl FnOnce(&Sql, u64, u128) -> rusqlite::Result<Ran>,
+        read: impl FnOnce(&Sql, u64, bool) -> rusqlite::Result<Ran>,
     ) -> rusqlite::Result<Ran> {
-        let Database { readers, schemas, new_schema, .. } = &*self.database;
+        let Database { schemas, new_schema, .. } = &*self.database;
         let mut sql = self.database.connect(self.sql.take())?;
         if self.database.reverses_rows.load(Ordering::Relaxed) {
             sql.reverse_rows()?;
         }
-        self.database.wait_for_long_wal(&sql)?;
-        let _shared = readers.read().unwrap_or_else(PoisonError::into_inner);
+        let reading = self.database.begin_read(&sql)?;
         let ran = loop {
             let before = *locked(schemas);
             let has_old_rules = self.database.has_old_rules.load(Ordering::Relaxed);
@@ -153,7 +160,7 @@ impl Reader {
             let (index, migrations) =
                 sql.own(seen)?.query_one([], |row| <(i64, u32)>::try_from(row))?;
             if migrations as usize >= declaration.migrations.len() {
-                break read(&sql, index.cast_unsigned(), self.cluster)?;
+                break read(&sql, index.cast_unsigned(), reading.lacks_room)?;
             } else if Instant::now() >= patience {
                 break Ran::Ended(End::Refused(Refusal::new(
                     UNAVAILABLE,
@@ -208,27 +215,28 @@ fn statement(
     sql: &Sql,
     args: &RawValue,
     time_ms: u64,
-) -> rusqlite::Result<End> {
-    let refused = |kind, detail| Ok(End::Refused(Refusal::new(kind, detail)));
+    limit: Duration,
+) -> rusqlite::Result<Ran> {
+    let refused = |kind, detail| Ok(Ran::Ended(End::Refused(Refusal::new(kind, detail))));
     let Statement { sql: text, values, cursor, page } = match serde_json::from_str(args.get()) {
         Ok(statement) => statement,
         Err(error) => return refused("InvalidArguments", error.to_string()),
     };
     if let Some(id) = cursor {
-        return Ok(cursors::page(database, &id, page, text, time_ms));
+        return Ok(Ran::Ended(cursors::page(database, &id, page, text, time_ms)));
     }
     {
         let mut guard = sql.guard();
-        (guard.deadline, guard.time_ms) = (Some(Instant::now() + QUERY_LIMIT), time_ms);
+        (guard.deadline, guard.time_ms) = (Some(Instant::now() + limit), time_ms);
     }
     match sql.statement(Mode::Operator, &text, &values, &mut Xxh3::new()) {
         Ok(members) if members.len() + 2 > MAX_RESULT_BYTES => refused(
             "SqlError",
             format!("the rows have more than {} MiB; add a LIMIT", MAX_RESULT_BYTES >> 20),
         ),
-        Ok(members) => Ok(End::Value([b"{", &members[..], b"}"].concat().into())),
+        Ok(members) => Ok(Ran::Ended(End::Value([b"{", &members[..], b"}"].concat().into()))),
         Err(Failure::Rejected { kind, detail, .. }) => refused(kind, detail),
-        Err(Failure::TimeIsOver) => Ok(End::Failed(too_slow(QUERY_LIMIT))),
+        Err(Failure::TimeIsOver) => Ok(Ran::Slow),
         Err(Failure::Machine(error)) => Err(error),
     }
 }

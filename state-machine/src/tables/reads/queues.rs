@@ -44,7 +44,7 @@ pub(super) fn recent(database: &Arc<Database>) -> Option<Queues> {
 fn count_queues(database: &Database) {
     let began = Instant::now();
     let read = database.connect(None).and_then(|sql| {
-        let _shared = database.readers.read().unwrap_or_else(PoisonError::into_inner);
+        let _read = database.begin_read(&sql)?;
         read_queues(&sql, wall_clock_ms())
     });
     let used_until = Some(Instant::now() + PAUSE_FACTOR * began.elapsed());

@@ -1,15 +1,32 @@
 //! Copies the WAL into the file of the tables, as far as the readers allow.
+//!
+//! The WAL starts again only at a moment at which nobody reads an older state. While long reads overlap, there is no such
+//! moment, and the WAL grows. That costs only disk, so long reads end only when the disk is short.
+//!
+//! Short queries can overlap for ever, too. So if the WAL is long, and only short queries run, new ones leave a *gap*.
 
-use std::sync::{Arc, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::Database;
-use crate::tables::sql::Sql;
+use crate::mutex::locked;
+use crate::tables::sql::{CHECKPOINT_PAGES, FILE, Sql, free_bytes};
 
-/// From this size of the WAL on (256 MiB), new queries wait for the running ones and for a checkpoint.
-pub(crate) const MAX_WAL_PAGES: i32 = if cfg!(test) { 5000 } else { 1 << 16 };
-const LONGEST_GAP: Duration = Duration::from_secs(2);
-const PAUSE: Duration = Duration::from_millis(20);
+/// From this size of the WAL on (256 MiB), queries leave a gap.
+pub(crate) const LONG_WAL_PAGES: i32 = if cfg!(test) { 5000 } else { 1 << 16 };
+/// A gap takes at most this long for each [`LONG_WAL_PAGES`], and never more than [`SHORT_QUERY`].
+const GAP: Duration = Duration::from_millis(100);
+/// The time for a query while the disk is short.
+pub(super) const SHORT_QUERY: Duration = Duration::from_secs(1);
+/// After a gap, there is none for this many times its limit.
+const GAP_PAUSE_FACTOR: u32 = 20;
+const PAUSE: Duration = Duration::from_millis(5);
+/// A WAL that has started again keeps this size (64 MiB).
+const USUAL_WAL_PAGES: i32 = 1 << 14;
+const USUAL_WAL_BYTES: u64 = 64 << 20;
+/// The disk is short if less than this is free, and the WAL is longer than usual. A node then warns of its disk, too.
+const LEAST_FREE_BYTES: u64 = 1 << 30;
 
 /// The pages that the WAL had, and how many of them are in the file.
 #[derive(Clone, Copy)]
@@ -18,18 +35,122 @@ pub(crate) struct Copied {
     pub(crate) done: i32,
 }
 
-impl Database {
-    /// Queries that overlap keep the WAL from starting again. So if it is too long, they leave a gap.
-    pub(super) fn wait_for_long_wal(&self, sql: &Sql) -> rusqlite::Result<()> {
-        // No gap helps while a snapshot or a comparison reads.
-        let needs_no_gap = |Copied { all, done }| {
-            all <= MAX_WAL_PAGES || done == all || Arc::strong_count(&self.copying) > 1
-        };
-        if checkpoint(sql, "PRAGMA wal_checkpoint(NOOP)")?.is_none_or(needs_no_gap) {
-            return Ok(());
+/// The queries that read now.
+#[derive(Debug, Default)]
+pub(super) struct Readers {
+    state: Mutex<State>,
+    has_changed: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// When each has begun, by its number. So the oldest is first.
+    began: BTreeMap<u64, Instant>,
+    count: u64,
+    /// New queries wait until then.
+    gap_ends: Option<Instant>,
+    next_gap: Option<Instant>,
+}
+
+/// One of the [`Readers`], until it is dropped.
+pub(super) struct Read<'a> {
+    readers: &'a Readers,
+    number: u64,
+    /// Whether it has only the time of a [`SHORT_QUERY`].
+    pub(super) lacks_room: bool,
+}
+
+impl Drop for Read<'_> {
+    fn drop(&mut self) {
+        let mut state = locked(&self.readers.state);
+        state.began.remove(&self.number);
+        if state.gap_ends.is_some() {
+            self.readers.has_changed.notify_all();
         }
-        let _alone = self.readers.write().unwrap_or_else(PoisonError::into_inner);
-        copy_until(sql, LONGEST_GAP, needs_no_gap)
+    }
+}
+
+impl Readers {
+    /// Begins a gap of at most this time, unless a query has taken longer already. Returns when it ends.
+    fn begin_gap(&self, limit: Duration) -> Option<Instant> {
+        let mut state = locked(&self.state);
+        let now = Instant::now();
+        let has_long_read = state.began.values().next().is_some_and(|oldest| *oldest + limit < now);
+        if has_long_read || state.next_gap.is_some_and(|next| now < next) {
+            return None;
+        }
+
+        state.next_gap = Some(now + GAP_PAUSE_FACTOR * limit);
+        Some(*state.gap_ends.insert(now + limit))
+    }
+
+    fn wait_until(&self, end: Instant, is_over: impl Fn(&State) -> bool) -> MutexGuard<'_, State> {
+        let left = end.saturating_duration_since(Instant::now());
+        let waited =
+            self.has_changed.wait_timeout_while(locked(&self.state), left, |it| !is_over(it));
+        waited.unwrap_or_else(PoisonError::into_inner).0
+    }
+
+    fn enter(&self, lacks_room: bool) -> Read<'_> {
+        let mut state = locked(&self.state);
+        if let Some(end) = state.gap_ends {
+            drop(state);
+            state = self.wait_until(end, |state| state.gap_ends.is_none());
+        }
+
+        state.count += 1;
+        let number = state.count;
+        state.began.insert(number, Instant::now());
+        Read { readers: self, number, lacks_room }
+    }
+}
+
+impl Database {
+    /// Call it before the transaction of a query begins.
+    pub(super) fn begin_read(&self, sql: &Sql) -> rusqlite::Result<Read<'_>> {
+        // It tells nothing while another connection makes a checkpoint.
+        let Some(Copied { all, done }) = checkpoint(sql, "PRAGMA wal_checkpoint(NOOP)")? else {
+            return Ok(self.readers.enter(self.lacks_room_for_wal()));
+        };
+        if all <= USUAL_WAL_PAGES.min(LONG_WAL_PAGES) || done == all {
+            return Ok(self.readers.enter(false));
+        }
+
+        let lacks_room = self.lacks_room_for_wal();
+        let limit = if lacks_room {
+            SHORT_QUERY
+        } else if all - done <= CHECKPOINT_PAGES {
+            SHORT_QUERY.min(GAP * (all / LONG_WAL_PAGES).unsigned_abs())
+        } else {
+            // To copy so many pages is left to the thread of the checkpoints.
+            Duration::ZERO
+        };
+        let is_copied = !limit.is_zero() && self.leave_gap(sql, limit)?;
+        Ok(self.readers.enter(lacks_room && !is_copied))
+    }
+
+    /// Returns whether the whole WAL is in the file now.
+    fn leave_gap(&self, sql: &Sql, limit: Duration) -> rusqlite::Result<bool> {
+        // No gap helps while a snapshot, a comparison or a cursor reads.
+        let is_pinned = Arc::strong_count(&self.copying) > 1;
+        let Some(end) = (!is_pinned).then(|| self.readers.begin_gap(limit)).flatten() else {
+            return Ok(false);
+        };
+
+        let is_quiet =
+            self.readers.wait_until(end, |state| state.began.is_empty()).began.is_empty();
+        let is_copied = if is_quiet { copy_all(sql, end) } else { Ok(false) };
+
+        locked(&self.readers.state).gap_ends = None;
+        self.readers.has_changed.notify_all();
+        is_copied
+    }
+
+    /// Whether the WAL has grown, and the disk has little room for more.
+    pub(super) fn lacks_room_for_wal(&self) -> bool {
+        let wal = self.path.with_file_name(format!("{FILE}-wal"));
+        wal.metadata().is_ok_and(|wal| wal.len() > USUAL_WAL_BYTES)
+            && free_bytes(&self.path).is_some_and(|free| free < LEAST_FREE_BYTES)
     }
 }
 
@@ -38,17 +159,16 @@ pub(crate) fn shrink(sql: &Sql) {
     drop(checkpoint(sql, "PRAGMA wal_checkpoint(TRUNCATE)"));
 }
 
+/// Returns whether that was done before `end`.
 #[allow(clippy::disallowed_methods, reason = "SQLite does not tell the end of another checkpoint")]
-fn copy_until(
-    sql: &Sql,
-    limit: Duration,
-    is_enough: impl Fn(Copied) -> bool,
-) -> rusqlite::Result<()> {
-    let began = Instant::now();
-    while !copy(sql)?.is_some_and(&is_enough) && began.elapsed() < limit {
+fn copy_all(sql: &Sql, end: Instant) -> rusqlite::Result<bool> {
+    while copy(sql)?.is_none_or(|Copied { all, done }| done < all) {
+        if Instant::now() >= end {
+            return Ok(false);
+        }
         std::thread::sleep(PAUSE);
     }
-    Ok(())
+    Ok(true)
 }
 
 /// Copies the pages that no reader holds back. Returns `None` if another connection is doing that.

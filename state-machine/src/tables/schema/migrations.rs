@@ -2,7 +2,7 @@
 //!
 //! The new ones begin the transaction of their batch, so they are never stored without their entry.
 //! Foreign keys are off meanwhile: otherwise a table that is rebuilt would lose its children. The keys
-//! are checked at the end.
+//! are [checked at the end](rows).
 //!
 //! A migration that would not run as its author means it, or not alike on all copies, is refused. But
 //! earlier releases have run such migrations, and each new copy must repeat that. So [`CheckedMigrations`] says which
@@ -10,6 +10,9 @@
 
 mod flaws;
 mod foreign;
+mod rows;
+#[cfg(test)]
+mod rows_tests;
 mod statements;
 #[cfg(test)]
 mod tests;
@@ -24,7 +27,7 @@ use std::time::{Duration, Instant};
 
 use protocol::{internal::EDITIONS_LEVEL, level};
 use rusqlite::config::DbConfig;
-use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension, params};
+use rusqlite::{Connection, ErrorCode, OpenFlags, params};
 use tracing::warn;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -33,7 +36,7 @@ use super::declaration::{Declaration, Stray};
 use crate::machine::MachineError;
 use crate::tables::import;
 use crate::tables::sql::amounts::{Trap, traps_in};
-use crate::tables::sql::{Failure, MAX_VALUE_BYTES, Migration, Mode, Sql, advice, failure, quoted};
+use crate::tables::sql::{Failure, MAX_VALUE_BYTES, Migration, Mode, Sql, advice, failure};
 use crate::tables::sql::{disk::file_of, tokens};
 
 /// For `state-machine`: its cluster has had the checks of migrations from its beginning.
@@ -386,6 +389,7 @@ impl<'a> Pending<'a> {
         // Its rows wait in tables that follow the old schema.
         import::abandon(sql)?;
         let own = own_names(sql)?;
+        let rows = rows::Before::these(sql, self.all())?;
         if sql.is_ordinary(Mode::Migration) {
             statements::drop_temporary(sql)?;
             // The guard must see each statement again, because a view or a trigger can have changed.
@@ -421,7 +425,7 @@ impl<'a> Pending<'a> {
             return Err(Stop::Other(after(fault.to_owned())));
         }
         // The check can find a key that refers to no unique column.
-        let fault = sql.guarded(Mode::Node, |_| fault_of_rows(sql));
+        let fault = sql.guarded(Mode::Node, |_| rows.fault_of_rows(sql));
         let fault = fault.map_err(|why| stop(last, "", why, true))?;
         fault.map_or(Ok(()), |fault| Err(Stop::Rows(after(fault))))
     }
@@ -522,30 +526,4 @@ fn with_random_columns(sql: &Sql) -> rusqlite::Result<BTreeSet<String>> {
 fn own_names(sql: &Sql) -> rusqlite::Result<i64> {
     let count = r"SELECT count(*) FROM sqlite_schema WHERE sql LIKE '%outrigger\_%' ESCAPE '\'";
     sql.own(count)?.query_one([], |row| row.get(0))
-}
-
-fn fault_of_rows(sql: &Sql) -> rusqlite::Result<Option<String>> {
-    if sql.guard().has_last_rowid {
-        return Ok(Some(
-            "a row has the rowid 9223372036854775807, which is not allowed".to_owned(),
-        ));
-    }
-    sql.check_dates()?;
-    // A column that cannot be computed for an old row would fail each snapshot.
-    let computed = "SELECT it.name, c.name FROM sqlite_schema it, pragma_table_xinfo(it.name) c \
-                    WHERE it.type = 'table' AND c.hidden = 2";
-    let computed: Vec<(String, String)> =
-        sql.own(computed)?.query_map([], |row| row.try_into())?.collect::<Result<_, _>>()?;
-    for (table, column) in computed {
-        sql.db.query_row(
-            &format!("SELECT count({}) FROM {}", quoted(&column), quoted(&table)),
-            [],
-            |_| Ok(()),
-        )?;
-    }
-    let broken = sql.db.query_row("PRAGMA main.foreign_key_check", [], |row| {
-        let (child, parent): (String, String) = (row.get(0)?, row.get(2)?);
-        Ok(format!("a row of {child} refers to a row of {parent} that does not exist"))
-    });
-    broken.optional()
 }

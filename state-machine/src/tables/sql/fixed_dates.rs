@@ -123,9 +123,9 @@ impl Sql {
             .try_for_each(|it| self.db.execute_batch(&format!("DROP TRIGGER temp.{}", quoted(it))))
     }
 
-    /// Fails if a row, or the schema itself, gives the clock to an index or a generated column.
-    pub(crate) fn check_dates(&self) -> rusqlite::Result<()> {
-        for dated in self.dated_tables()? {
+    /// Fails if a row, or the schema itself, gives the clock to an index or a generated column of such a table.
+    pub(crate) fn check_dates(&self, is_checked: impl Fn(&str) -> bool) -> rusqlite::Result<()> {
+        for dated in self.dated_tables()?.iter().filter(|dated| is_checked(&dated.table)) {
             let (table, list) = (quoted(&dated.table), dated.expressions.join(", "));
             // The join gives an empty table one row of NULLs.
             let all = format!("SELECT {list} FROM (SELECT 1) LEFT JOIN main.{table}");

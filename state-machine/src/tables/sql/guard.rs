@@ -2,6 +2,7 @@
 //!
 //! This file has the rules of all levels. From level 10 on, and for all queries, those of [`ordinary`] come first.
 
+mod migrated;
 mod ordinary;
 mod searching;
 
@@ -13,6 +14,7 @@ use protocol::internal::{ORDINARY_SQL_LEVEL, RESULTS_LEVEL};
 use protocol::level::Level;
 use rusqlite::hooks::AuthAction;
 
+pub(crate) use self::migrated::{Migrated, TableChanges};
 use self::ordinary::Permission;
 use self::searching::Searching;
 use super::secret::Secret;
@@ -86,6 +88,7 @@ pub(crate) struct Guard {
     pub(crate) triggers: BTreeSet<String>,
     /// Whether the temporary triggers of a dry run exist, which may read and write anything.
     pub(crate) has_own_triggers: bool,
+    pub(crate) migrated: Migrated,
     searching: Searching,
     pub(super) phase: Phase,
 }
@@ -119,6 +122,9 @@ impl Guard {
     pub(super) fn note(&mut self, action: &AuthAction<'_>, place: Option<&str>) {
         if self.phase == Phase::Unseen {
             self.searching = Searching::default();
+        }
+        if self.mode == Mode::Migration {
+            self.migrated.note(action);
         }
         // FTS5 prepares its own statements only while another one runs.
         let is_of_program = matches!(self.phase, Phase::Unseen | Phase::Preparing(_));

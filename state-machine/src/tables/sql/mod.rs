@@ -47,7 +47,9 @@ use self::counters::SameRowid;
 pub(super) use self::disk::{FILE, free_bytes};
 use self::functions::Functions;
 use self::guard::{Guard, Phase};
-pub(super) use self::guard::{Mode, NEEDS_LEVEL, denial_of_joins, is_reserved};
+pub(super) use self::guard::{
+    Migrated, Mode, NEEDS_LEVEL, TableChanges, denial_of_joins, is_reserved,
+};
 use self::savepoints::Savepoints;
 use self::schema::Schema;
 pub(super) use self::secret::Secret;

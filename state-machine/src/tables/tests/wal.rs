@@ -107,24 +107,42 @@ fn queries_leave_a_gap_for_a_long_wal_unless_a_copy_holds_it() {
     node.run(json!(["INSERT INTO t VALUES (1, 0)"]));
     let (copying, mut query) = (node.tables.storage.comparable(), hold_query(&node));
     query.0.recv().unwrap();
-    while node.wal_pages() <= reads::wal::MAX_WAL_PAGES {
+    while node.wal_pages() <= reads::wal::LONG_WAL_PAGES {
         node.run(json!(["INSERT INTO t (v) VALUES (randomblob(500000))"]));
     }
     hold_query(&node).0.recv_timeout(Duration::from_mins(1)).expect("it runs beside the first");
     drop(copying);
-    // From now on, each query ends when the next one has begun, or has waited for many commands.
+    // From now on, each query ends when the next one has begun, or has waited for a command.
     let began = Instant::now();
-    while node.wal_pages() > reads::wal::MAX_WAL_PAGES {
+    while node.wal_pages() > reads::wal::LONG_WAL_PAGES {
         let (next, mut earlier) = (hold_query(&node), Some(query));
         for commands in 0.. {
             node.run(json!(["UPDATE t SET v = v + 1 WHERE id = 1"]));
             if next.0.try_recv().is_ok() {
                 break;
             }
-            earlier.take_if(|_| commands > 100);
+            earlier.take_if(|_| commands > 0);
         }
         query = next;
         assert!(began.elapsed() < Duration::from_mins(1), "the WAL does not start again");
+    }
+}
+
+/// Found after months: with 256 MiB of WAL, each query waited for the reports that ran.
+#[test]
+fn no_query_waits_for_a_report_however_long_the_wal_is() {
+    let mut node = Node::new();
+    node.tables.tend().unwrap();
+    node.run(json!(["INSERT INTO t VALUES (1, 0)"]));
+    let (has_begun, _report) = hold_query(&node);
+    has_begun.recv().unwrap();
+
+    while node.wal_pages() <= 2 * reads::wal::LONG_WAL_PAGES {
+        node.run(json!(["INSERT INTO t (v) VALUES (randomblob(500000))"]));
+        hold_query(&node)
+            .0
+            .recv_timeout(Duration::from_mins(1))
+            .expect("it runs beside the report");
     }
 }
 

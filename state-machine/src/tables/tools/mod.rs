@@ -2,5 +2,6 @@
 
 pub(super) mod export;
 pub(super) mod logged;
+mod migrated;
 pub(crate) mod simulation;
 mod test_connection;

@@ -16,6 +16,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use super::migrated::{Kept, SLOW_START};
 use super::{export, test_connection};
 use crate::machine::{CommandResult, Effect, Entry, Event, MachineError, Position};
 use crate::tables::entries::{Fault, Tables};
@@ -107,6 +108,8 @@ struct Simulation<'a> {
     rules: &'a dyn Rules,
     tables: Tables,
     time_ms: u64,
+    /// Whether no order has come yet.
+    is_blank: bool,
 }
 
 impl Simulation<'_> {
@@ -116,6 +119,7 @@ impl Simulation<'_> {
                 "the connection of this test has a transaction open. Commit it first",
             ));
         }
+        let is_blank = std::mem::take(&mut self.is_blank);
         match order {
             Order::Submit(text) | Order::Signed(text, _) | Order::Query(text)
                 if text.len() > MAX_COMMAND_BYTES =>
@@ -148,21 +152,9 @@ impl Simulation<'_> {
             Order::Start(tables, time_ms) => {
                 let declaration = Declaration::read(None, &tables).map_err(failed)?;
                 self.time_ms = self.time_ms.max(time_ms).max(1);
-                if let Some(unfit) =
-                    self.tables.first_unfit(self.rules, &declaration, 0).map_err(failed)?
-                {
-                    return Err(failed(unfit));
-                }
-                let earlier = Arc::clone(&self.tables.declaration);
-                self.tables.serve(Arc::new(declaration))?;
-                if let Err(error) = self.apply(Entry::with_event(&Event::default(), 0)) {
-                    // As a cluster goes back.
-                    return self.tables.serve(earlier).and(Err(error));
-                }
-                // As in a cluster, the workflows that have failed go on with the new version.
-                let select = "SELECT entry || '-' || number FROM outrigger_work WHERE workflow IS NOT NULL AND at_ms IS NULL ORDER BY entry, number";
-                for id in self.tables.sql.texts(select).map_err(failed)? {
-                    self.apply(Entry::with_event(&Event::retry(&id), 0))?;
+                match Kept::of(&declaration, &tables, self.time_ms).filter(|_| is_blank) {
+                    Some(kept) => self.start_as_before(declaration, &kept)?,
+                    None => self.start(declaration)?,
                 }
                 Ok(CommandResult::Skipped)
             }
@@ -189,6 +181,45 @@ impl Simulation<'_> {
             Order::Advance(ms) => self.advance(self.time_ms.saturating_add(ms)),
             Order::Finish(event) => self.finish(*event),
         }
+    }
+
+    fn start(&mut self, declaration: Declaration) -> Result<(), MachineError> {
+        if let Some(unfit) = self.tables.first_unfit(self.rules, &declaration, 0).map_err(failed)? {
+            return Err(failed(unfit));
+        }
+        let earlier = Arc::clone(&self.tables.declaration);
+        self.tables.serve(Arc::new(declaration))?;
+        if let Err(error) = self.apply(Entry::with_event(&Event::default(), 0)) {
+            // As a cluster goes back.
+            return self.tables.serve(earlier).and(Err(error));
+        }
+        // As in a cluster, the workflows that have failed go on with the new version.
+        let select = "SELECT entry || '-' || number FROM outrigger_work WHERE workflow IS NOT NULL AND at_ms IS NULL ORDER BY entry, number";
+        for id in self.tables.sql.texts(select).map_err(failed)? {
+            self.apply(Entry::with_event(&Event::retry(&id), 0))?;
+        }
+        Ok(())
+    }
+
+    /// Begins with the tables of an earlier test that has had the same start, or keeps them for the next one.
+    fn start_as_before(
+        &mut self,
+        declaration: Declaration,
+        kept: &Kept,
+    ) -> Result<(), MachineError> {
+        let copy = self.tables.database().path.with_file_name("copy-migrated");
+        if kept.copy_to(&copy) {
+            self.tables.replace_file(&copy)?;
+            self.tables.follow_level();
+            return self.tables.serve(Arc::new(declaration));
+        }
+
+        let began = Instant::now();
+        self.start(declaration)?;
+        if began.elapsed() >= SLOW_START {
+            drop(kept.save(&self.tables));
+        }
+        Ok(())
     }
 
     /// Does with the end of an effect what its node and the leader do.
@@ -319,7 +350,12 @@ pub fn simulate_tables(
 ) -> Result<(), MachineError> {
     let test = Test { input: RefCell::new(input), output: RefCell::new(output) };
     let tables = Tables::open(directory, 0, LIMIT)?;
-    let mut simulation = Simulation { rules: &test, time_ms: tables.time_ms, tables };
+    let mut simulation = Simulation {
+        rules: &test,
+        time_ms: tables.time_ms,
+        is_blank: tables.applied().index == 0,
+        tables,
+    };
     loop {
         let order = test.read().map_err(failed)?;
         if order.is_empty() {

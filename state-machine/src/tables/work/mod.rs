@@ -8,6 +8,7 @@
 //! | `keys`, `same_json` | idempotency keys |
 //! | `causes`, `effect_keys` | the ids of effects, which are the same after a restore |
 //! | `pauses` | work whose function an operator has paused |
+//! | `leaps` | what becomes of waiting work when the cluster's time is set back, or leaps ahead |
 //! | `origins` | the version that has begun some work |
 //! | `given_up` | the effects that have failed at their last try |
 //! | `numbers`, `stopwatch` | the calls and failures of each function; the slowest statement of a slow call |
@@ -17,6 +18,7 @@ pub(super) mod edits;
 pub(super) mod effect_keys;
 pub(super) mod given_up;
 pub(super) mod keys;
+pub(super) mod leaps;
 pub(super) mod numbers;
 pub(super) mod origins;
 pub(super) mod pauses;
@@ -417,28 +419,6 @@ pub(super) fn set_error(sql: &Sql, at: Position, error: Option<&str>) -> Result<
     let update =
         "UPDATE outrigger_work SET error = ? WHERE entry = ? AND number = ? AND at_ms IS NULL";
     sql.change(update, params![error, entry, number]).map(drop)
-}
-
-/// The cluster's time was set back. What waits keeps its distance, and schedules are planned again.
-pub(super) fn set_back(sql: &Sql, back_ms: u64) -> Result<()> {
-    sql.change("DELETE FROM outrigger_work WHERE rule IS NOT NULL", &[])?;
-    for update in [
-        "UPDATE outrigger_work SET at_ms = max(at_ms - ?, 0) WHERE at_ms IS NOT NULL",
-        "UPDATE outrigger_effects SET give_up_ms = give_up_ms - ?",
-        "UPDATE outrigger_keys SET end_ms = end_ms - ?",
-    ] {
-        sql.change(update, params![back_ms.cast_signed()])?;
-    }
-    if sql.has_workflows() {
-        let update = "UPDATE outrigger_workflows SET delete_ms = max(delete_ms - ?, 1) WHERE delete_ms IS NOT NULL";
-        sql.change(update, params![back_ms.cast_signed()])?;
-    }
-    if sql.has_editions() {
-        let update =
-            "UPDATE outrigger_work SET due_ms = max(due_ms - ?, 0) WHERE waits_for IS NOT NULL";
-        sql.change(update, params![back_ms.cast_signed()])?;
-    }
-    Ok(())
 }
 
 pub(super) fn list(sql: &Sql, cluster: u128, selection: &Selection) -> Result<Listing> {

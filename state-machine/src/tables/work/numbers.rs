@@ -4,12 +4,12 @@
 //! All of it is in memory: it describes this process, and no copy depends on it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use protocol::internal::functions::{
-    BOUNDS_US, Counts, Failure, Function, Functions, GivenUp, Kind, Minute, Queue, SlowCall,
-    add_failure,
+    BOUNDS_US, Counts, Failure, Function, Functions, GivenUp, Kind, LongWorkflow, Minute, Queue,
+    SlowCall, add_failure,
 };
 use protocol::machine::failure::one_line;
 use protocol::machine::tables::is_name;
@@ -17,6 +17,7 @@ use protocol::wall_clock_ms;
 
 use crate::machine::Position;
 use crate::mutex::locked;
+use crate::replaced::Replaced;
 use crate::tables::schema::Declaration;
 
 /// A program can make up the names of its timers. Further names of a kind share [`OTHERS`].
@@ -50,7 +51,11 @@ struct Counted {
     failures: Vec<Failure>,
     /// When a slow call of each function was last logged.
     logged_ms: BTreeMap<(Kind, String), u64>,
+    /// The functions of the present version.
+    declared: BTreeSet<(Kind, String)>,
     remembered: Remembered,
+    long_workflows: Vec<LongWorkflow>,
+    replaced: Arc<Replaced>,
     /// The effects that have had their last try here. Their outcome does not tell that from a refusal of their function.
     exhausted: BTreeSet<Position>,
 }
@@ -90,12 +95,10 @@ fn shortened(traceback: &str) -> String {
 
 impl Numbers {
     /// Lists the functions of a version before their first call, so that a monitor sees that call as an increase.
+    /// Forgets those that neither this version nor the one before has, so that the metrics do not grow with each upgrade.
     pub(crate) fn declare(&self, declaration: &Declaration) {
         let Declaration { commands, queries, effects, workflows, functions, .. } = declaration;
         let mut counted = locked(&self.0);
-        for all in counted.functions.values_mut() {
-            all.retain(|_, it| it.counts != Counts::default());
-        }
         let all = (commands.keys().map(|it| (Kind::Command, it)))
             .chain(queries.keys().map(|it| (Kind::Query, it)))
             .chain(effects.keys().map(|it| (Kind::Effect, it)))
@@ -103,9 +106,24 @@ impl Numbers {
             .chain([Kind::Timer, Kind::Outcome, Kind::Effect].into_iter().flat_map(|kind| {
                 functions.get(kind.word()).into_iter().flatten().map(move |it| (kind, it))
             }));
-        for (kind, name) in all {
-            counted.of(kind, name);
+        let declared: BTreeSet<_> = all.map(|(kind, name)| (kind, name.clone())).collect();
+
+        let Counted { functions, logged_ms, declared: before, .. } = &mut *counted;
+        // A program that has only restarted keeps the names that it has made up.
+        let is_kept = |key: &(Kind, String)| {
+            *before == declared || before.contains(key) || declared.contains(key)
+        };
+        for (kind, all) in functions {
+            all.retain(|name, it| {
+                it.counts != Counts::default() && is_kept(&(*kind, name.clone()))
+            });
         }
+        logged_ms.retain(|key, _| is_kept(key));
+
+        for (kind, name) in &declared {
+            counted.of(*kind, name);
+        }
+        counted.declared = declared;
     }
 
     /// Counts a call that has taken this time. Without a time, only its ending is counted, which was not known before.
@@ -161,9 +179,20 @@ impl Numbers {
         locked(&self.0).remembered = remembered;
     }
 
+    pub(crate) fn remember_long(&self, workflows: Vec<LongWorkflow>) {
+        locked(&self.0).long_workflows = workflows;
+    }
+
+    /// Reports these replacements from now on.
+    pub(crate) fn follow(&self, replaced: &Arc<Replaced>) {
+        locked(&self.0).replaced = Arc::clone(replaced);
+    }
+
     /// The failures of another version say nothing about this one.
     pub(crate) fn begin_version(&self) {
-        for function in locked(&self.0).functions.values_mut().flat_map(BTreeMap::values_mut) {
+        let mut counted = locked(&self.0);
+        counted.replaced.begin_version();
+        for function in counted.functions.values_mut().flat_map(BTreeMap::values_mut) {
             function.failures_in_row = 0;
         }
     }
@@ -214,6 +243,8 @@ impl Numbers {
             failures: counted.failures,
             given_up: counted.remembered.given_up,
             paused_versions: Vec::from_iter(counted.remembered.paused_versions),
+            long_workflows: counted.long_workflows,
+            replacements: counted.replaced.report(Instant::now()),
         }
     }
 

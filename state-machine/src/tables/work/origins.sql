@@ -25,3 +25,11 @@ ALTER TABLE outrigger_facts ADD COLUMN held_ms INTEGER;
 CREATE TABLE outrigger_given_up (
     number INTEGER PRIMARY KEY, id TEXT, name TEXT NOT NULL, time_ms INTEGER NOT NULL, error TEXT NOT NULL, args TEXT NOT NULL
 );
+
+-- The newest leaps of the cluster's time; one that goes back is negative. For the work from the entries between the row
+-- before and this one, `net_ms` is the sum of all leaps since.
+CREATE TABLE outrigger_leaps (entry INTEGER PRIMARY KEY, ms INTEGER NOT NULL, net_ms INTEGER NOT NULL);
+
+-- The journal of a long workflow is near its limit of steps.
+ALTER TABLE outrigger_workflows ADD COLUMN is_long INTEGER;
+CREATE INDEX outrigger_long_workflows ON outrigger_workflows (name) WHERE is_long AND state = 'running';

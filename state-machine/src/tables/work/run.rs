@@ -53,6 +53,12 @@ pub(crate) enum Broken {
     Hangs,
     #[error("a statement or a result has more than 16 MiB")]
     TooLong,
+    /// Only for a query.
+    #[error(
+        "it has taken more than 1 s, which is the limit while the disk of this node is short: a long query keeps the \
+         changes of all commands in the WAL. Free some disk space"
+    )]
+    HoldsWal,
     /// The run need not be the cause.
     #[error("{0}")]
     Other(String),

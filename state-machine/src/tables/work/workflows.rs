@@ -14,11 +14,13 @@
 //! | `journal` | a workflow as it is read and sent, and the rules of cancellation |
 //! | `replay` | what the answer of the program means |
 //! | `agent` | all changes to the rows |
+//! | `length` | the workflows that near the limit of steps |
 //!
 //! The loop that drives them, and the proof of a new version, are in the room `entries`.
 
 mod agent;
 mod journal;
+mod length;
 mod replay;
 
 use protocol::machine::versions::Version;
@@ -29,6 +31,7 @@ use serde_json::value::RawValue;
 
 pub(crate) use self::agent::Agent;
 pub(crate) use self::journal::{Refused, Workflow};
+pub(crate) use self::length::long_workflows;
 pub(crate) use self::replay::{Next, Unfit};
 use super::{json_at, newer, number_at};
 use crate::tables::schema::Declaration;

@@ -133,6 +133,8 @@ impl Running<'_> {
             // For these two, SQLite itself reads what differs between copies. They have no subqueries.
             guard.is_checked = self.is_checked && !begins(text, &["ALTER", "DROP"]);
             guard.is_of_rows = begins(text, &OF_ROWS);
+            guard.migrated.only_adds_column = begins(text, &["ALTER"])
+                && !tokens::code(text).any(|token| token.is(&["DROP", "RENAME", "REFERENCES"]));
         }
         self.sql.guarded(Mode::Migration, |db| {
             let mut batch = Batch::new(db, text);

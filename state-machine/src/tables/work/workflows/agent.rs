@@ -10,6 +10,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::journal::{CANCELLED, Kind, LOST, Refused, Workflow};
+use super::length::{forget_length, note_length};
 use super::replay::{Changes, NewStep, NewWait};
 use super::{Outcome, State, state};
 use crate::machine::{Event, Position};
@@ -406,6 +407,7 @@ impl Agent<'_> {
             wait.compensates
         ];
         self.add_step(insert, values)?;
+        note_length(self.sql, &workflow.id, number)?;
         self.note_refusal_data(&workflow.id, number, outcome)
     }
 
@@ -457,6 +459,7 @@ impl Agent<'_> {
                     wait.compensates
                 ],
             )?;
+            note_length(self.sql, id, number)?;
         }
         if is_cancelled {
             return self.withdraw(id, CANCELLED);
@@ -575,6 +578,7 @@ impl Agent<'_> {
     pub(crate) fn begin_again(&mut self, workflow: &Workflow, args: &RawValue) -> Result<()> {
         let (id, cause) = (&workflow.id, causes::hash(&[&workflow.cause, "again"]));
         self.sql.change("DELETE FROM outrigger_steps WHERE workflow = ?", params![id])?;
+        forget_length(self.sql, id)?;
         let update = "UPDATE outrigger_workflows SET changed_at = NULL, edition = (SELECT edition FROM outrigger_facts) WHERE id = ?";
         self.change_newer(update, params![id])?;
         let update = "UPDATE outrigger_workflows SET args = ?, cause = ?, started_ms = ?, changes = '[]', is_cancelled = is_cancelled AND ? WHERE id = ?";

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use protocol::internal::functions::MAX_STEPS;
 use protocol::machine::tables::{Refusal, is_name};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -14,8 +15,6 @@ use crate::tables::work::causes::as_asked;
 use crate::tables::work::run::{End, arguments, check_name, even_null};
 use crate::tables::work::{MAX_DETAIL_BYTES, Sizes};
 
-/// Each wake-up reads and replays the whole journal.
-const MAX_STEPS: usize = 1000;
 /// Most names that a workflow gives to `changed`.
 const MAX_CHANGES: usize = 100;
 
@@ -121,7 +120,7 @@ impl NewWait {
         }
         let bytes = workflow.bytes()
             + self.steps.iter().map(|it| it.name.len() + it.args().get().len()).sum::<usize>();
-        if workflow.next_number() as usize - 1 + self.steps.len() > MAX_STEPS
+        if workflow.next_number() as usize - 1 + self.steps.len() > MAX_STEPS as usize
             || bytes > workflow.most.journal
         {
             return Err(Unfit::TooLong(workflow.most.journal));

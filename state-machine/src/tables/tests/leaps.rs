@@ -1,0 +1,82 @@
+//! No timer becomes early when the cluster's time leaps.
+
+use super::*;
+
+const DAY_MS: i64 = 86_400_000;
+
+impl Node {
+    /// Does what a leader does when the clocks have moved by so much.
+    fn leap(&mut self, ms: i64) {
+        let mut event = Event::default();
+        if ms < 0 {
+            event.back_ms = Some(ms.unsigned_abs());
+        } else {
+            event.counted_until_ms = Some(self.time_ms);
+        }
+        self.time_ms = self.time_ms.strict_add_signed(ms);
+        self.event(&event).unwrap();
+    }
+
+    fn set_timer(&mut self, after_ms: i64) {
+        self.run(json!([{"timer": "run", "after_ms": after_ms, "args": {"asks": []}}]));
+    }
+
+    /// Returns how long each timer still waits, in the order in which they were set.
+    fn waits_ms(&self) -> Vec<i64> {
+        let mut select = self.tables.sql.own("SELECT at_ms - ? FROM outrigger_work").unwrap();
+        let rows = select.query_map([self.time_ms.cast_signed()], |row| row.get(0)).unwrap();
+        rows.map(Result::unwrap).collect()
+    }
+}
+
+/// Found with a clock that was 20 days ahead for some seconds: a trial ended 19 days early.
+#[test]
+fn corrected_clock_leaves_each_timer_its_time_whichever_way_it_was_wrong() {
+    for wrong_ms in [6_000, 20 * DAY_MS, -6_000, -20 * DAY_MS, -9_000 * DAY_MS] {
+        let mut node = Node::new();
+        node.set_timer(30 * DAY_MS);
+        node.leap(wrong_ms);
+        node.time_ms += 1_000;
+        node.set_timer(30 * DAY_MS);
+        node.time_ms += 1_000;
+        node.leap(-wrong_ms);
+        assert_eq!(node.waits_ms(), [30 * DAY_MS - 2_000, 30 * DAY_MS - 1_000], "{wrong_ms}");
+    }
+}
+
+#[test]
+fn outage_counts_for_a_timer_and_a_clock_that_was_always_ahead_does_not() {
+    let mut node = Node::new();
+    node.set_timer(30 * DAY_MS);
+    node.leap(-365 * DAY_MS);
+    assert_eq!(node.waits_ms(), [30 * DAY_MS]);
+
+    node.set_timer(30 * DAY_MS);
+    node.leap(DAY_MS);
+    assert_eq!(
+        node.waits_ms(),
+        [30 * DAY_MS, 29 * DAY_MS],
+        "the first cannot tell an outage from a correction"
+    );
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(20))]
+
+    /// The clock is wrong in any way, and the cluster has outages. In the end, the clock is right.
+    #[test]
+    fn timer_of_the_right_clock_is_never_early(
+        steps in prop::collection::vec((-40..40_i64, any::<bool>()), 1..40),
+    ) {
+        let mut node = Node::new();
+        node.set_timer(9_000 * DAY_MS);
+        let (mut error_ms, mut passed_ms) = (0, 0);
+        for (days, is_outage) in steps {
+            let ms = DAY_MS * if is_outage { days.abs() } else { days };
+            *(if is_outage { &mut passed_ms } else { &mut error_ms }) += ms;
+            node.leap(ms);
+        }
+        node.leap(-error_ms);
+        prop_assert!(node.waits_ms()[0] >= 9_000 * DAY_MS - passed_ms);
+    }
+}

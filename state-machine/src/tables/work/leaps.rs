@@ -1,0 +1,148 @@
+//! What becomes of waiting work when the cluster's time leaps.
+//!
+//! Time *leaps* when it is set back, and when it moves ahead by more than a leader has measured. A leap ahead is either a
+//! wrong clock or an outage, and nothing tells which. So work must be early in neither case:
+//!
+//! - While the leaps since its entry add up to zero or more, it is due at the time for which it was set.
+//! - While they add up to less, it is due that much earlier, and so keeps its distance.
+//!
+//! Take a clock that is 20 days ahead for a minute. An older timer has seen +20 and −20 days, and stays as it is. A timer
+//! from that minute has only seen −20 days, and moves. *Cost:* an outage within that minute makes it as much later.
+
+use rusqlite::{OptionalExtension, Result, params};
+
+use super::keys;
+use crate::machine::Event;
+use crate::tables::sql::Sql;
+
+/// Each election is a small leap. Time is set back only by more than twice this.
+const LEAST_LEAP_MS: u64 = 2_000;
+/// The work from before the oldest one shares its row.
+const KEPT_LEAPS: u32 = 16;
+
+/// The entry that has an event, and the time of the entry before it.
+#[derive(Clone, Copy)]
+pub(crate) struct Moment {
+    pub(crate) index: u64,
+    pub(crate) time_ms: u64,
+    pub(crate) last_ms: u64,
+}
+
+/// Call it before the timers of the entry fire. Returns whether the event is a leap.
+pub(crate) fn follow(sql: &Sql, event: &Event, now: Moment) -> Result<bool> {
+    if let Some(back_ms) = event.back_ms {
+        set_back(sql, back_ms, now)?;
+        return Ok(true);
+    }
+
+    // A leader that has lost count says 0.
+    let Some(counted_ms) = event.counted_until_ms else { return Ok(false) };
+    let from_ms = if counted_ms == 0 { now.last_ms } else { counted_ms };
+    let ahead_ms = now.time_ms.saturating_sub(from_ms);
+    let is_leap = sql.has_origins() && from_ms > 0 && ahead_ms >= LEAST_LEAP_MS;
+    if is_leap {
+        leap_ahead(sql, ahead_ms.cast_signed(), now.index.cast_signed())?;
+    }
+    Ok(is_leap)
+}
+
+fn set_back(sql: &Sql, back_ms: u64, now: Moment) -> Result<()> {
+    plan_schedules_again(sql)?;
+    if !sql.has_origins() {
+        return set_back_below_level_14(sql, back_ms.cast_signed());
+    }
+
+    // A key has no entry, but none can need more than its whole life.
+    keys::forget_timeouts(sql, now.time_ms + back_ms)?;
+    let update = "UPDATE outrigger_keys SET end_ms = ?1 WHERE end_ms > ?1";
+    sql.change(update, params![(now.time_ms + keys::LIFE_MS).cast_signed()])?;
+
+    add_leap(sql, -back_ms.cast_signed(), now.index.cast_signed())
+}
+
+fn leap_ahead(sql: &Sql, ahead_ms: i64, index: i64) -> Result<()> {
+    let select = "SELECT entry, ms FROM outrigger_leaps ORDER BY entry DESC LIMIT 1";
+    let last: Option<(i64, i64)> =
+        sql.own(select)?.query_one([], |row| row.try_into()).optional()?;
+    add_leap(sql, ahead_ms, index)?;
+
+    // An outage is hardly as long as the time has just gone back. So a wrong clock has set it back, and is right again.
+    // Then the work from the time in between keeps its distance, too.
+    let is_undone = |(_, ms): &(i64, i64)| *ms < 0 && (ahead_ms + ms).abs() <= ahead_ms / 100;
+    if let Some((first, _)) = last.filter(is_undone) {
+        plan_schedules_again(sql)?;
+        move_work(sql, first, index, ahead_ms)?;
+        sql.change("UPDATE outrigger_keys SET end_ms = end_ms + ?", params![ahead_ms])?;
+        sql.change("UPDATE outrigger_leaps SET net_ms = 0 WHERE entry = ?", params![index])?;
+    }
+    Ok(())
+}
+
+fn add_leap(sql: &Sql, leap_ms: i64, index: i64) -> Result<()> {
+    sql.change("INSERT INTO outrigger_leaps VALUES (?, ?, 0)", params![index, leap_ms])?;
+
+    let select = "SELECT entry, net_ms FROM outrigger_leaps ORDER BY entry";
+    let spans: Vec<(i64, i64)> =
+        sql.own(select)?.query_map([], |row| row.try_into())?.collect::<Result<_>>()?;
+    let mut first = 0;
+    for (end, net_ms) in spans {
+        let by_ms = net_ms.saturating_add(leap_ms).min(0) - net_ms.min(0);
+        if by_ms != 0 {
+            move_work(sql, first, end, by_ms)?;
+        }
+        first = end;
+    }
+    sql.change("UPDATE outrigger_leaps SET net_ms = net_ms + ?", params![leap_ms])?;
+
+    forget_oldest(sql)
+}
+
+/// The work of two rows gets the larger sum, with which neither is early.
+fn forget_oldest(sql: &Sql) -> Result<()> {
+    let delete = "DELETE FROM outrigger_leaps WHERE entry = (SELECT min(entry) FROM outrigger_leaps) \
+                  AND (SELECT count(*) FROM outrigger_leaps) > ? RETURNING net_ms";
+    let Some(net_ms) = sql.take_row(delete, params![KEPT_LEAPS], |row| row.get::<_, i64>(0))?
+    else {
+        return Ok(());
+    };
+    let update = "UPDATE outrigger_leaps SET net_ms = max(net_ms, ?) WHERE entry = (SELECT min(entry) FROM outrigger_leaps)";
+    sql.change(update, params![net_ms]).map(drop)
+}
+
+/// Moves the deadlines that the entries from `first` on and before `end` have set.
+fn move_work(sql: &Sql, first: i64, end: i64, by_ms: i64) -> Result<()> {
+    [
+        "UPDATE outrigger_work SET at_ms = max(at_ms + ?3, 0), due_ms = max(due_ms + ?3, 0) \
+         WHERE entry >= ?1 AND entry < ?2 AND failed_entry IS NULL",
+        "UPDATE outrigger_effects SET give_up_ms = give_up_ms + ?3 WHERE entry >= ?1 AND entry < ?2",
+        "UPDATE outrigger_workflows SET delete_ms = max(delete_ms + ?3, 1) WHERE delete_ms IS NOT NULL AND moved >= ?1 AND moved < ?2",
+    ]
+    .into_iter()
+    .try_for_each(|update| sql.change(update, params![first, end, by_ms]).map(drop))
+}
+
+/// The leader plans each schedule that has no next run.
+fn plan_schedules_again(sql: &Sql) -> Result<()> {
+    sql.change("DELETE FROM outrigger_work WHERE rule IS NOT NULL", &[]).map(drop)
+}
+
+/// These tables know no leaps, so all that waits keeps its distance.
+fn set_back_below_level_14(sql: &Sql, back_ms: i64) -> Result<()> {
+    for update in [
+        "UPDATE outrigger_work SET at_ms = max(at_ms - ?, 0) WHERE at_ms IS NOT NULL",
+        "UPDATE outrigger_effects SET give_up_ms = give_up_ms - ?",
+        "UPDATE outrigger_keys SET end_ms = end_ms - ?",
+    ] {
+        sql.change(update, params![back_ms])?;
+    }
+    if sql.has_workflows() {
+        let update = "UPDATE outrigger_workflows SET delete_ms = max(delete_ms - ?, 1) WHERE delete_ms IS NOT NULL";
+        sql.change(update, params![back_ms])?;
+    }
+    if sql.has_editions() {
+        let update =
+            "UPDATE outrigger_work SET due_ms = max(due_ms - ?, 0) WHERE waits_for IS NOT NULL";
+        sql.change(update, params![back_ms])?;
+    }
+    Ok(())
+}
