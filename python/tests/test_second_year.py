@@ -23,14 +23,15 @@ pytestmark = pytest.mark.first_python
 PROGRAM = """
 import os, pathlib, resource, time
 from dataclasses import dataclass
+from datetime import timedelta
 from outrigger import App, Effect, Flow, Outcome, Reader, Transaction
 
 resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
-app = App("old", migrations={"1": "CREATE TABLE ends (pid INTEGER)"}, edition=2027)
+app = App("old", migrations=pathlib.Path(__file__).with_name("migrations"), edition=2027)
 HERE, LEAKED = pathlib.Path("FOLDER"), []
-if (HERE / "starts-slowly").exists():
+if (HERE / "pause").exists():
     (HERE / f"start-{time.time()}").touch()
-    time.sleep(1)
+    time.sleep(float((HERE / "pause").read_text()))
 
 @dataclass
 class Go:
@@ -49,11 +50,14 @@ def command(tx: Transaction, files: int = 0, mib: int = 0) -> int:
 def query(db: Reader, files: int = 0, mib: int = 0) -> int:
     return leak(files, mib)
 
-@app.query
-def report(db: Reader, number: int) -> None:
+def wait_for_end(number: int) -> None:
     (HERE / f"report-{number}").touch()
     while not (HERE / "reports-end").exists():
         time.sleep(0.01)
+
+@app.query
+def report(db: Reader, number: int) -> None:
+    wait_for_end(number)
 
 @app.effect(tries=1, at_once=1)
 def shared(effect: Effect) -> int:
@@ -62,6 +66,37 @@ def shared(effect: Effect) -> int:
 @app.effect(tries=1)
 def alone(effect: Effect) -> int:
     return leak(50, 0)
+
+@app.effect(tries=1, at_once=10, timeout=timedelta(hours=1))
+def long(effect: Effect, number: int) -> int:
+    leak(140, 0)
+    wait_for_end(number)
+    return os.getpid()
+
+@app.outcome(long)
+def long_ended(tx: Transaction, outcome: Outcome[int], number: int) -> None:
+    tx.sql("INSERT INTO ends VALUES (?)", outcome.result)
+
+@app.command
+def send_long(tx: Transaction, number: int) -> None:
+    tx.effect(long, number)
+
+@app.effect(tries=1, at_once=10, timeout=timedelta(seconds=1))
+def brief(effect: Effect, leaks: bool) -> int:
+    if leaks:
+        leak(140, 0)
+        (HERE / "pause").write_text("3")
+        while not [*HERE.glob("start-*")]:
+            time.sleep(0.01)
+    return os.getpid()
+
+@app.outcome(brief)
+def brief_ended(tx: Transaction, outcome: Outcome[int], leaks: bool) -> None:
+    tx.sql("INSERT INTO ends VALUES (?)", outcome.result)
+
+@app.command
+def send_brief(tx: Transaction, leaks: bool) -> None:
+    tx.effect(brief, leaks)
 
 @app.outcome(shared)
 def shared_ended(tx: Transaction, outcome: Outcome[int]) -> None:
@@ -128,7 +163,8 @@ class Service:
 @contextmanager
 def running(folder: Path, flags: str = "") -> Iterator[Service]:
     program = folder / "app/app.py"
-    program.parent.mkdir()
+    program.with_name("migrations").mkdir(parents=True)
+    (folder / "app/migrations/1_ends.sql").write_text("CREATE TABLE ends (pid INTEGER)")
     program.write_text(PROGRAM.replace("FOLDER", str(folder)))
     own = f"--state-machine-flags=--max-growth-mib=32 {flags}"
     with dev(folder, program, 1, STEADY, own) as (address, _):
@@ -174,6 +210,37 @@ def test_grown_process_is_replaced_once_and_then_status_tells(service: Service, 
     assert "program failed" not in service.run("logs")
 
 
+def test_kept_copy_is_replaced_like_the_files_on_the_disk(service: Service) -> None:
+    service.upgrade("# A cure", "pass")
+    service.run("rollback")
+    first = service.post("call/command", files=130)
+    harness.until("the successor takes over", lambda: service.post("call/command") != first)
+    assert "program failed" not in service.run("logs")
+
+
+def ends(service: Service, count: int) -> list[int | None]:
+    harness.until("they end", lambda: len(service.column("SELECT pid FROM ends")) == count)
+    return service.column("SELECT pid FROM ends")
+
+
+def test_long_effects_of_old_processes_stop_no_replacement(service: Service) -> None:
+    try:
+        for number in range(7):
+            service.post("call/send_long", number=number)
+            began = service.folder / f"report-{number}"
+            harness.until("it runs", lambda began=began: began.exists(), 20)
+    finally:
+        (service.folder / "reports-end").touch()
+    assert len(set(ends(service, 7)) - {None}) == 7
+
+
+def test_effect_that_ends_during_a_slow_start_is_not_overdue(service: Service) -> None:
+    service.post("call/send_brief", leaks=True)
+    harness.until("it has leaked", (service.folder / "pause").exists, pause_s=0.01)
+    service.post("call/send_brief", leaks=False)
+    assert None not in ends(service, 2)
+
+
 def test_short_query_does_not_wait_when_reports_have_all_workers(tmp_path: Path) -> None:
     with running(tmp_path, "--max-queries=2") as service, ThreadPoolExecutor() as pool:
         reports = [pool.submit(service.post, "query/report", number=it) for it in range(3)]
@@ -187,7 +254,7 @@ def test_short_query_does_not_wait_when_reports_have_all_workers(tmp_path: Path)
 
 def test_only_a_few_workers_start_at_a_time(service: Service) -> None:
     turns = max(2, len(os.sched_getaffinity(0)))
-    (service.folder / "starts-slowly").touch()
+    (service.folder / "pause").write_text("1")
     (service.folder / "reports-end").touch()
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda number: service.post("query/report", number=number), range(8)))
@@ -219,7 +286,7 @@ def test_status_names_a_long_workflow_while_a_version_can_save_it(service: Servi
     assert steps() < 5
 
 
-def test_metrics_forget_a_function_two_versions_later(service: Service) -> None:
+def test_metrics_forget_a_removed_function_when_the_functions_change_again(service: Service) -> None:
     for version in range(2):
         service.post(f"query/of_version_{version}")
         service.upgrade(f"of_version_{version}", f"of_version_{version + 1}")

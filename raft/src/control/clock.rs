@@ -170,7 +170,8 @@ impl Clock {
         // A clock that was behind the log may jump back to it.
         let of_log = epoch(self.stamp.0, self.stamp.1);
         let has_jumped = self.membership.is_sole_voter(self.node)
-            && before.is_some_and(|before| own.saturating_sub(before.max(of_log)) > DOUBTED_JUMP_MS);
+            && before
+                .is_some_and(|before| own.saturating_sub(before.max(of_log)) > DOUBTED_JUMP_MS);
         let until_ms = self.doubts_until_ms.unwrap_or(self.steady_ms + DOUBT_MS);
         self.doubts_until_ms = (has_jumped && self.steady_ms < until_ms).then_some(until_ms);
         if self.doubts_until_ms.is_some() {

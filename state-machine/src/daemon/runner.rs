@@ -101,17 +101,22 @@ pub(super) async fn run_program<L: Launcher>(
         let starts = Arc::new(Starts::new());
         let program = runner.open(directory, choice.clone())?.with_upkeep(&upkeep);
 
-        let open_worker = move |directory: &Path, version: Option<Version>| {
+        let open_next = move |directory: &Path, version: Option<Version>| {
             let choice = choice.as_ref().zip(version).map(|(choice, it)| choice.apart(it));
-            let worker = runner.open(directory, choice);
-            let worker = worker.map_err(|error| MachineError::Program(error.to_string()))?;
-            Ok(worker.with_upkeep(&upkeep).with_starts(&starts))
+            let next = runner.open(directory, choice);
+            let next = next.map_err(|error| MachineError::Program(error.to_string()))?;
+            Ok(next.with_upkeep(&upkeep))
         };
-        let open_worker: Arc<Open<L>> = Arc::new(open_worker);
+        let open_next: Arc<Open<L>> = Arc::new(open_next);
+        // Commands can wait for their next process, so only workers take turns to start.
+        let program =
+            program.with_successor(Successor::new(Post::Commands, &next, Arc::clone(&open_next)));
+        let open_worker: Arc<Open<L>> = Arc::new(move |directory, version| {
+            Ok(open_next(directory, version)?.with_starts(&starts))
+        });
+
         let shared = SharedEffects::new(effects.join("shared"), Arc::clone(&open_worker));
         let program = program.with_performer(EffectWorkers::new(effects, Arc::clone(&open_worker)));
-        let program =
-            program.with_successor(Successor::new(Post::Commands, &next, Arc::clone(&open_worker)));
         let setup = Setup::for_node(Some(QueryWorkers::new(queries, open_worker, max_queries)));
         Ok(any_program(program, setup.with_shared_effects(shared)))
     };

@@ -18,6 +18,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Once};
+use std::time::{Duration, SystemTime};
 
 use protocol::machine::versions::{LOADED_LINK, Version};
 use serde::{Deserialize, Serialize};
@@ -214,8 +215,9 @@ impl VersionStore {
     pub(crate) fn set_needed(&self, version: Version) -> io::Result<()> {
         create_directory(&self.directory)?;
         // The version that is left counts as the newest copy, because a rollback needs it.
-        let left = self.needed().and_then(|it| File::open(self.path(it).join(MANIFEST)).ok());
-        drop(left.map(|it| it.set_modified(std::time::SystemTime::now())));
+        if let Some(left) = self.needed() {
+            self.make_newest(left);
+        }
         replace_file(&self.directory.join(NEEDED), format!("{version}\n").as_bytes())
     }
 
@@ -306,6 +308,7 @@ impl VersionStore {
             self.copy_in(version, &manifest, &manifest.named.roots)?;
         }
         self.write_manifest(version, &manifest)?;
+        self.make_newest(version);
         self.remove_oldest();
         Ok(version)
     }
@@ -500,12 +503,24 @@ impl VersionStore {
         replace_file(&self.path(version).join(MANIFEST), &serde_json::to_vec(manifest)?)
     }
 
+    fn kept_at(&self, version: Version) -> Option<SystemTime> {
+        self.path(version).join(MANIFEST).metadata().and_then(|found| found.modified()).ok()
+    }
+
+    /// The clock may have been ahead when the others were kept. A file system may know only whole seconds.
+    fn make_newest(&self, version: Version) {
+        let others = self.versions().into_iter().filter(|other| *other != version);
+        let newest = others.filter_map(|other| self.kept_at(other)).max();
+        let time = newest.map(|newest| (newest + Duration::from_secs(1)).max(SystemTime::now()));
+        if let (Some(time), Ok(manifest)) = (time, File::open(self.path(version).join(MANIFEST))) {
+            drop(manifest.set_modified(time));
+        }
+    }
+
     fn remove_oldest(&self) {
         let (mut versions, needed) = (self.versions(), self.needed());
         versions.retain(|version| Some(*version) != needed);
-        versions.sort_by_cached_key(|version| {
-            self.path(*version).join(MANIFEST).metadata().and_then(|found| found.modified()).ok()
-        });
+        versions.sort_by_cached_key(|version| self.kept_at(*version));
         for version in versions.iter().rev().skip(KEPT_VERSIONS) {
             // The next copy tries again.
             drop(fs::remove_dir_all(self.path(*version)));
@@ -608,6 +623,17 @@ mod tests {
         }
         assert_eq!(store.versions().len(), KEPT_VERSIONS + 1);
         assert!(store.is_intact(needed) && path("app/lib/prices").exists());
+
+        // The clock was a year ahead, and is right again.
+        for version in store.versions() {
+            let manifest = File::open(store.path(version).join(MANIFEST)).unwrap();
+            manifest.set_modified(SystemTime::now() + Duration::from_hours(9_000)).unwrap();
+        }
+        let newer = ["one", "two"].map(|text| {
+            fs::write(path("app/main.sh"), text).unwrap();
+            keep()
+        });
+        assert!(newer.iter().all(|version| store.is_intact(*version)));
     }
 
     #[test]

@@ -41,10 +41,11 @@ impl<L: Launcher> Instance<L> {
             return Ok(());
         };
 
+        // A version has the same tables in each process, though each names its own copy of the migrations.
+        let has_same_tables = old.version.is_some() || new.hello.tables == old.hello.tables;
         // Only after a restart does `raft` ask again what the program is, and repeat its notices.
-        let is_same = new.surroundings == old.surroundings
-            && new.hello.tables == old.hello.tables
-            && !new.hello.can("notice");
+        let is_same =
+            has_same_tables && new.surroundings == old.surroundings && !new.hello.can("notice");
         old.conversation.get_mut().kill();
         *old = Running { tables: old.tables.clone(), started: old.started, ..new };
         self.note_replaced(post, wear);

@@ -33,8 +33,11 @@ use crate::program::processes::spawn;
 use crate::program::running::Conversation;
 use crate::program::upkeep::Post;
 
-/// With one more, the oldest is killed although it has effects.
+/// With one more, the oldest is killed although it has effects. Those that have retired for a leak count apart.
 const MAX_PROCESSES: usize = 4;
+/// So many may still finish their effects. Beyond that, a process that leaks goes on.
+const MAX_LEAKING: usize = 12;
+const PLACES: usize = MAX_PROCESSES + MAX_LEAKING;
 /// After its timeout, the program has this long to end an effect itself.
 const GRACE: Duration = Duration::from_secs(1);
 /// A process ends after this time without an effect.
@@ -91,6 +94,8 @@ struct Worker<L: Launcher> {
     /// The functions that it has called. What one has left behind can end it later.
     names: BTreeSet<String>,
     is_retired: bool,
+    /// That is why it has retired.
+    leaks: bool,
     last_start: Instant,
 }
 
@@ -114,14 +119,13 @@ impl<L: Launcher> Crew<L> {
         news: SyncSender<News>,
         apart: Apart,
     ) -> Self {
-        let (first_place, waiting) = (number * MAX_PROCESSES, Queues::new());
         Self {
             directory,
-            first_place,
+            first_place: number * PLACES,
             open,
             news,
             apart,
-            waiting,
+            waiting: Queues::new(),
             workers: Vec::new(),
             started: 0,
             failure: None,
@@ -145,7 +149,14 @@ impl<L: Launcher> Crew<L> {
                 Ok(News::Stop(_is_working)) => return self.stop(),
                 Err(RecvTimeoutError::Disconnected) => return self.stop(),
                 // Only without further news, because that can be an interruption.
-                Err(RecvTimeoutError::Timeout) => self.begin_due(),
+                Err(RecvTimeoutError::Timeout) => {
+                    let began = Instant::now();
+                    self.begin_due();
+                    // The answers that have come during a slow start must be heard before they count as overdue.
+                    if began.elapsed() >= CHECK_INTERVAL {
+                        checked = Instant::now();
+                    }
+                }
             }
             if checked.elapsed() >= CHECK_INTERVAL {
                 self.check();
@@ -248,18 +259,21 @@ impl<L: Launcher> Crew<L> {
     /// Lets the newest process retire if it leaks, and another one starts. For that, no process is killed.
     fn renew(&mut self, owner: &Attachment, version: Option<Version>) {
         let has_failed = self.failure.as_ref().is_some_and(|(_, at)| at.elapsed() < RENEWAL_PAUSE);
-        if has_failed || self.workers.len() == MAX_PROCESSES {
+        let leaking = self.workers.iter().filter(|worker| worker.leaks).count();
+        if has_failed || leaking == MAX_LEAKING {
             return;
         }
         let post = Post::Crew(self.first_place);
         let at = self.workers.len() - 1;
         let Worker { program, attempts, .. } = &mut self.workers[at];
+        let Some(wear) = program.wear(post, attempts.len()) else { return };
 
-        if let Some(wear) = program.wear(post, attempts.len())
-            && self.try_start(owner, version).is_ok()
-        {
+        self.workers[at].leaks = true;
+        if self.try_start(owner, version).is_ok() {
             self.workers[at].is_retired = true;
             self.workers[at].program.note_replaced(post, wear);
+        } else {
+            self.workers[at].leaks = false;
         }
     }
 
@@ -276,17 +290,19 @@ impl<L: Launcher> Crew<L> {
     }
 
     fn start(&mut self, owner: &Attachment, version: Option<Version>) -> Result<(), MachineError> {
-        if self.workers.len() == MAX_PROCESSES {
+        let counted: Vec<_> =
+            (0..self.workers.len()).filter(|at| !self.workers[*at].leaks).collect();
+        if counted.len() == MAX_PROCESSES {
             self.end(
-                0,
+                counted[0],
                 Reach::Interrupted,
                 "its process was killed, because too many have an effect that hangs",
             );
         }
         let is_free = |place: &usize| self.workers.iter().all(|it| it.place != *place);
-        let place = (self.first_place..self.first_place + MAX_PROCESSES)
+        let place = (self.first_place..self.first_place + PLACES)
             .find(is_free)
-            .expect("one has just ended");
+            .expect("there is a place for each process of either kind");
         let directory = self.directory.join(place.to_string());
         drop(fs::remove_dir_all(directory.join("program")));
         let mut program = (self.open)(&directory, version)?;
@@ -312,6 +328,7 @@ impl<L: Launcher> Crew<L> {
             attempts,
             names: BTreeSet::new(),
             is_retired: false,
+            leaks: false,
             last_start,
         });
         Ok(())

@@ -45,6 +45,21 @@ fn corrected_clock_leaves_each_timer_its_time_whichever_way_it_was_wrong() {
 }
 
 #[test]
+fn timer_of_a_clock_that_is_behind_keeps_its_distance_over_an_election_and_a_restart() {
+    for wrong_ms in [3_600_000, 20 * DAY_MS] {
+        let mut node = Node::new();
+        node.leap(-wrong_ms);
+        node.set_timer(30 * DAY_MS);
+        node.leap(3_000);
+        node.leap(wrong_ms + 120_000);
+        assert_eq!(node.waits_ms(), [30 * DAY_MS - 123_000], "{wrong_ms}");
+
+        node.leap(wrong_ms);
+        assert_eq!(node.waits_ms(), [30 * DAY_MS - 123_000 - wrong_ms], "this one is an outage");
+    }
+}
+
+#[test]
 fn outage_counts_for_a_timer_and_a_clock_that_was_always_ahead_does_not() {
     let mut node = Node::new();
     node.set_timer(30 * DAY_MS);

@@ -7,9 +7,9 @@
 //! - While they add up to less, it is due that much earlier, and so keeps its distance.
 //!
 //! Take a clock that is 20 days ahead for a minute. An older timer has seen +20 and −20 days, and stays as it is. A timer
-//! from that minute has only seen −20 days, and moves. *Cost:* an outage within that minute makes it as much later.
+//! from that minute has only seen −20 days, and moves. *Cost:* each later outage makes that timer as much later, by 20 days at most.
 
-use rusqlite::{OptionalExtension, Result, params};
+use rusqlite::{Result, params};
 
 use super::keys;
 use crate::machine::Event;
@@ -17,6 +17,8 @@ use crate::tables::sql::Sql;
 
 /// Each election is a small leap. Time is set back only by more than twice this.
 const LEAST_LEAP_MS: u64 = 2_000;
+/// A clock is often corrected when its machine starts again, which takes up to this long.
+const RESTART_MS: i64 = 600_000;
 /// The work from before the oldest one shares its row.
 const KEPT_LEAPS: u32 = 16;
 
@@ -61,21 +63,24 @@ fn set_back(sql: &Sql, back_ms: u64, now: Moment) -> Result<()> {
 }
 
 fn leap_ahead(sql: &Sql, ahead_ms: i64, index: i64) -> Result<()> {
-    let select = "SELECT entry, ms FROM outrigger_leaps ORDER BY entry DESC LIMIT 1";
-    let last: Option<(i64, i64)> =
-        sql.own(select)?.query_one([], |row| row.try_into()).optional()?;
+    let select = "SELECT entry, -ms FROM outrigger_leaps WHERE ms < 0 ORDER BY entry DESC";
+    let backwards: Vec<(i64, i64)> =
+        sql.own(select)?.query_map([], |row| row.try_into())?.collect::<Result<_>>()?;
     add_leap(sql, ahead_ms, index)?;
 
-    // An outage is hardly as long as the time has just gone back. So a wrong clock has set it back, and is right again.
+    // An outage is hardly as long as the time has gone back. So a wrong clock has set it back, and is right again.
     // Then the work from the time in between keeps its distance, too.
-    let is_undone = |(_, ms): &(i64, i64)| *ms < 0 && (ahead_ms + ms).abs() <= ahead_ms / 100;
-    if let Some((first, _)) = last.filter(is_undone) {
-        plan_schedules_again(sql)?;
-        move_work(sql, first, index, ahead_ms)?;
-        sql.change("UPDATE outrigger_keys SET end_ms = end_ms + ?", params![ahead_ms])?;
-        sql.change("UPDATE outrigger_leaps SET net_ms = 0 WHERE entry = ?", params![index])?;
-    }
-    Ok(())
+    let is_undone = |(_, back_ms): &(i64, i64)| {
+        (-back_ms / 100..=back_ms / 100 + RESTART_MS).contains(&(ahead_ms - back_ms))
+    };
+    let Some((first, back_ms)) = backwards.into_iter().find(is_undone) else { return Ok(()) };
+    plan_schedules_again(sql)?;
+    move_work(sql, first, index, back_ms)?;
+    sql.change("UPDATE outrigger_keys SET end_ms = end_ms + ?", params![back_ms])?;
+
+    let update = "UPDATE outrigger_leaps SET net_ms = max(net_ms - ?, 0) WHERE entry > ?";
+    sql.change(update, params![back_ms, first])?;
+    sql.change("UPDATE outrigger_leaps SET ms = 0 WHERE entry = ?", params![first]).map(drop)
 }
 
 fn add_leap(sql: &Sql, leap_ms: i64, index: i64) -> Result<()> {

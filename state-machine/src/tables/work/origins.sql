@@ -26,8 +26,8 @@ CREATE TABLE outrigger_given_up (
     number INTEGER PRIMARY KEY, id TEXT, name TEXT NOT NULL, time_ms INTEGER NOT NULL, error TEXT NOT NULL, args TEXT NOT NULL
 );
 
--- The newest leaps of the cluster's time; one that goes back is negative. For the work from the entries between the row
--- before and this one, `net_ms` is the sum of all leaps since.
+-- The newest leaps of the cluster's time; one that goes back is negative, and 0 once it is undone. For the work from the
+-- entries between the row before and this one, `net_ms` is the sum of all leaps since.
 CREATE TABLE outrigger_leaps (entry INTEGER PRIMARY KEY, ms INTEGER NOT NULL, net_ms INTEGER NOT NULL);
 
 -- The journal of a long workflow is near its limit of steps.
