@@ -183,7 +183,9 @@ def test_no_query_and_no_effect_fails_for_leaked_files(service: Service) -> None
     for is_shared in (True, False):
         for number in range(1, 13):
             service.post("call/send", is_shared=is_shared)
-            harness.until("it ends", lambda n=number: len(service.column("SELECT pid FROM ends")) == n)
+            harness.until(
+                "it ends", lambda n=number: len(service.column("SELECT pid FROM ends")) == n
+            )
         pids = service.column("SELECT pid FROM ends")
         assert None not in pids and len(set(pids)) >= 3
         service.run("sql", "--write", "DELETE FROM ends")
@@ -286,7 +288,9 @@ def test_status_names_a_long_workflow_while_a_version_can_save_it(service: Servi
     assert steps() < 5
 
 
-def test_metrics_forget_a_removed_function_when_the_functions_change_again(service: Service) -> None:
+def test_metrics_forget_a_removed_function_when_the_functions_change_again(
+    service: Service,
+) -> None:
     for version in range(2):
         service.post(f"query/of_version_{version}")
         service.upgrade(f"of_version_{version}", f"of_version_{version + 1}")

@@ -128,6 +128,10 @@ long_shop() {
   scenario shop 120 && scenario invoices 16 && counted "120 s of faults; the invoices under 16 faults"
 }
 
+long_year() {
+  scenario year
+}
+
 long_tpcc() {
   python3 scripts/bench/tpcc.py --kill-leaders --warehouses 1 --scale 0.1 --seconds 120 --seed "$seed" --outrigger "$bin/outrigger" &&
     counted "120 s with killed leaders"

@@ -44,6 +44,8 @@ class Server:
         self.fault: Fault = lambda *_: None
         # As Amazon does for a bucket with Object Lock.
         self.needs_checksums = False
+        # For nodes whose clocks are wrong on purpose. Only the bucket `open` of SeaweedFS takes such requests.
+        self.drops_signatures = False
         server = self
 
         class Proxy(BaseHTTPRequestHandler):
@@ -58,6 +60,8 @@ class Server:
                 has_checksum = any(it.lower().startswith("x-amz-checksum-") for it in self.headers)
                 if server.needs_checksums and self.command == "PUT" and not has_checksum:
                     fault = "InvalidRequest"
+                if server.drops_signatures:
+                    del self.headers["Authorization"]
                 self.close_connection = fault in ("half", "down")
                 if fault == "down":
                     return
@@ -143,6 +147,7 @@ def _seaweedfs(folder: Path) -> _Launch:
         {"name": name, "credentials": [{"accessKey": name, "secretKey": SECRET}], "actions": rights}
         for name, rights in actions.items()
     ]
+    identities.append({"name": "anonymous", "actions": ["Read:open", "Write:open", "List:open"]})
     (folder / "s3.json").write_text(json.dumps({"identities": identities}))
 
     names = [
