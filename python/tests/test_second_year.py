@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any
+from urllib.error import HTTPError
 from urllib.request import urlopen
 
 import pytest
@@ -254,6 +255,32 @@ def test_short_query_does_not_wait_when_reports_have_all_workers(tmp_path: Path)
             (tmp_path / "reports-end").touch()
 
 
+@pytest.fixture
+def small_disk(tmp_path: Path) -> Iterator[Path]:
+    if subprocess.call(["mount", "-t", "tmpfs", "-o", "size=900m", "small", tmp_path]):
+        pytest.skip("a small disk needs root")
+    yield tmp_path
+    subprocess.check_call(["umount", "--lazy", tmp_path])
+
+
+def test_client_and_status_say_why_a_report_fails_on_a_short_disk(small_disk: Path) -> None:
+    with running(small_disk) as service, ThreadPoolExecutor() as pool:
+        try:
+            pool.submit(service.post, "query/report", number=0)
+            harness.until("it runs", (small_disk / "report-0").exists)
+            for _ in range(20):
+                service.run("sql", "--write", "INSERT INTO ends VALUES (zeroblob(4000000))")
+
+            for number in range(1, 4):
+                with pytest.raises(HTTPError) as failure:
+                    service.post("query/report", number=number)
+                with failure.value as answer:
+                    assert b"Free some disk space" in answer.read()
+            harness.until("status tells", lambda: "Free some disk" in service.run("status"))
+        finally:
+            (small_disk / "reports-end").touch()
+
+
 def test_only_a_few_workers_start_at_a_time(service: Service) -> None:
     turns = max(2, len(os.sched_getaffinity(0)))
     (service.folder / "pause").write_text("1")
@@ -264,6 +291,21 @@ def test_only_a_few_workers_start_at_a_time(service: Service) -> None:
     starts = sorted(float(it.name.removeprefix("start-")) for it in service.folder.glob("start-*"))
     assert len(starts) > 2
     assert all(later - earlier >= 1 for earlier, later in zip(starts, starts[turns:], strict=False))
+
+
+def test_schedule_for_each_second_runs_each_second_on_an_idle_cluster(service: Service) -> None:
+    schedule = """@app.every("* * * * * *")
+def tick(tx: Transaction) -> None:
+    tx.sql("INSERT INTO ends VALUES (?)", int(tx.now.timestamp()))
+
+app.run()"""
+    service.upgrade("app.run()", schedule)
+
+    def has_four_in_a_row() -> bool:
+        seconds = set(service.column("SELECT pid FROM ends"))
+        return any(seconds >= {*range(first, first + 4)} for first in seconds)
+
+    harness.until("it runs each second", has_four_in_a_row, pause_s=1)
 
 
 def test_status_names_a_long_workflow_while_a_version_can_save_it(service: Service) -> None:

@@ -49,6 +49,7 @@ def write(tx: Transaction) -> None:
 
 app.run()
 """
+ORDINARY_COMMANDS = 1500
 BATCH, TIMERS_OF_WORKFLOW, LIMIT_S = 200, 10, 900
 
 
@@ -130,6 +131,10 @@ def main() -> None:
                 count=min(BATCH, run.given.workflows - first),
             )
         bench.check_work()
+        # The dry run repeats recent commands, which must be ordinary ones.
+        bench.succeed("snapshot")
+        for number in range(ORDINARY_COMMANDS):
+            bench.call("write", f"ordinary-{number}")
         bench.cluster.heal()
         run.say("all work waits")
 

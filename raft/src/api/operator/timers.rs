@@ -62,16 +62,19 @@ impl OperatorServer {
         let controller = &self.shared.extra_events;
         let (mut commits, mut seen) = (self.shared.commits.clone(), None);
         loop {
-            let (status, began) = (commits.borrow_and_update().clone(), Instant::now());
+            let status = commits.borrow_and_update().clone();
+            let mut took = Duration::ZERO;
             let machine = self.shared.machine.borrow().clone();
             let is_listed = check(machine.can).is_ok();
             let now = is_listed.then_some((status.applied, machine.can));
             if status.is_attached() && now != seen {
+                let began = Instant::now();
                 let news = if is_listed {
                     machine.timers(Selection::first(0, MAX_EVENTS), MAX_DEADLINE).await.map(Some)
                 } else {
                     Some(None)
                 };
+                took = began.elapsed();
                 if let Some(listing) = news {
                     seen = now;
                     drop(controller.send(ExtraEvent::FailedWork(listing.map(Box::new))).await);
@@ -80,7 +83,7 @@ impl OperatorServer {
                 // The process stops.
                 return std::future::pending().await;
             }
-            sleep((began.elapsed() * PAUSE_FACTOR).clamp(PAUSE.0, PAUSE.1)).await;
+            sleep((took * PAUSE_FACTOR).clamp(PAUSE.0, PAUSE.1)).await;
         }
     }
 

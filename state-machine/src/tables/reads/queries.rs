@@ -113,7 +113,11 @@ impl Reader {
             let run = Run::new(Kind::Query, name, args, (index, time_ms));
             let mut answers = Answers::new(sql, &run, cluster, limit);
             answers.words = watched.map(|_| Words::default());
-            let ran = answers.run(rules, 0)?;
+            let ran = match answers.run(rules, 0)? {
+                Ran::Slow if lacks_room => Ran::Ended(End::Failed(Broken::HoldsWal.to_string())),
+                Ran::Broken(Broken::Hangs) if lacks_room => Ran::Broken(Broken::HoldsWal),
+                ran @ (Ran::Ended(_) | Ran::Slow | Ran::Broken(_)) => ran,
+            };
             answers.count(&database.numbers, &ran);
             match answers.words {
                 Some(words) => with_reading(sql, (&run, answers.stopwatch.elapsed()), words, ran),
@@ -126,7 +130,6 @@ impl Reader {
             Ok(Ran::Ended(End::Raised(error) | End::Failed(error))) => query_failed(error),
             Ok(Ran::Slow) if limit < usual_limit => query_failed(Broken::HoldsWal.to_string()),
             Ok(Ran::Slow) => query_failed(too_slow(limit)),
-            Ok(Ran::Broken(Broken::Hangs)) if limit < usual_limit => return Err(Broken::HoldsWal),
             Ok(Ran::Broken(broken)) => return Err(broken),
             Err(error) => {
                 if is_damage(&error) {
