@@ -44,10 +44,15 @@ DAY_S, DAYS_OF_MONTH, CLIENTS, PRICE, STOCK = 86_400, 30, 32, 3, 1_000_000
 EARLY_UPGRADES, LATE_UPGRADES = 34, 16
 MOST_GROWTH = 1.2
 # These hold the shop's own rows or migrations. The log may be twice as long as a snapshot, so it has a check of its own.
-OF_THE_SHOP = re.compile(r"tables\.sqlite: bytes|\.snapshot: bytes|migrations|raft/wal/")
+OF_THE_SHOP = re.compile(
+    r"tables\.sqlite: bytes|\.snapshot: bytes|migrations|raft/wal/|the archive"
+)
 # These exist only during a snapshot, a backup, its test or a dry run. They count if they stay for days.
 PASSING = re.compile(r"tmp/|trial[0-9]|machine/tables/copy-|raft/snapshots/.*\.tmp")
 PASSING_DAYS, BLOCK_BYTES = 15, 4096
+# The archive keeps a week. But a backup takes days of this time, and so does the wait until old ones are deleted.
+BUCKET_DAYS = 60
+CACHE_BYTES = 32 << 20
 LOG_SLACK_BYTES = 64 << 20
 ADDITIONS = """
 import os, random, resource, time
@@ -97,7 +102,7 @@ class Year(Caller):
         super().__init__(run, Cluster(run))
         self.placed: dict[int, bool] = {}  # Whether each order was paid.
         self.version = 0
-        self.first_days: dict[tuple[Path, int], int] = {}  # Of passing files, with their inodes.
+        self.first_days: dict[object, int] = {}  # Of the files that should pass.
         self.days: list[dict[str, float]] = []
         self.program = shutil.copytree(REPOSITORY / "examples/shop", run.root / "shop") / "shop.py"
         text = self.program.read_text().replace("\nif __name__", ADDITIONS)
@@ -209,6 +214,14 @@ class Year(Caller):
         sizes["metrics: lines"] = node.connect().get("/metrics").count(b"\n")
         return sizes
 
+    def measure_bucket(self) -> Counter[str]:
+        sizes, today = Counter[str](), len(self.days)
+        for name in self.s3.files("open/shop"):
+            is_old = today - self.first_days.setdefault(name, today) >= BUCKET_DAYS
+            kind = kind_of(name.rpartition("/")[2])
+            sizes[f"{'old in the bucket' if is_old else 'the archive'}, {kind}: files"] += 1
+        return sizes
+
     def measure(self) -> None:
         sizes = Counter[str]()
         for node in self.cluster.nodes:
@@ -225,6 +238,9 @@ class Year(Caller):
             sizes[f"{name}: kB of memory"] = int(1000 * memory_mb(ids)[1])
             sizes[f"{name}: open files"] = sum(len(os.listdir(f"/proc/{pid}/fd")) for pid in ids)
             sizes[f"{name}: threads"] = sum(len(os.listdir(f"/proc/{pid}/task")) for pid in ids)
+        # SQLite's cache has a copy of the shop's rows.
+        cached = min(sizes["machine/tables/tables.sqlite: bytes"], CACHE_BYTES)
+        sizes["state-machine: kB of memory"] -= cached // 1000
 
         tables = self.rows(
             "SELECT name FROM sqlite_schema WHERE type = 'table' AND name GLOB 'outrigger_*'"
@@ -233,10 +249,7 @@ class Year(Caller):
             f"SELECT '{name}: rows', count(*) FROM {name}" for (name,) in tables
         )
         sizes.update(dict(self.rows(counts)))
-        sizes.update(
-            f"bucket, {kind_of(name.rpartition('/')[2])}: files"
-            for name in self.s3.files("open/shop")
-        )
+        sizes.update(self.measure_bucket())
         self.s3.requests.clear()
         self.days.append(dict(sizes))
 
