@@ -75,6 +75,18 @@ fn outage_counts_for_a_timer_and_a_clock_that_was_always_ahead_does_not() {
     );
 }
 
+/// Beyond 16 leaps, the work of two shares a row.
+#[test]
+fn timer_from_before_the_kept_leaps_is_not_early() {
+    let mut node = Node::new();
+    node.set_timer(9_000 * DAY_MS);
+    for _ in 0..20 {
+        node.leap(-DAY_MS);
+    }
+    node.leap(20 * DAY_MS);
+    assert_eq!(node.waits_ms(), [9_000 * DAY_MS]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(20))]
 

@@ -20,7 +20,7 @@ const LEAST_LEAP_MS: u64 = 2_000;
 /// A clock is often corrected when its machine starts again, which takes up to this long.
 const RESTART_MS: i64 = 600_000;
 /// The work from before the oldest one shares its row.
-const KEPT_LEAPS: u32 = 16;
+const KEPT_LEAPS: usize = 16;
 
 /// The entry that has an event, and the time of the entry before it.
 #[derive(Clone, Copy)]
@@ -44,6 +44,7 @@ pub(crate) fn follow(sql: &Sql, event: &Event, now: Moment) -> Result<bool> {
     let is_leap = sql.has_origins() && from_ms > 0 && ahead_ms >= LEAST_LEAP_MS;
     if is_leap {
         leap_ahead(sql, ahead_ms.cast_signed(), now.index.cast_signed())?;
+        forget_oldest(sql)?;
     }
     Ok(is_leap)
 }
@@ -59,7 +60,8 @@ fn set_back(sql: &Sql, back_ms: u64, now: Moment) -> Result<()> {
     let update = "UPDATE outrigger_keys SET end_ms = ?1 WHERE end_ms > ?1";
     sql.change(update, params![(now.time_ms + keys::LIFE_MS).cast_signed()])?;
 
-    add_leap(sql, -back_ms.cast_signed(), now.index.cast_signed())
+    add_leap(sql, -back_ms.cast_signed(), now.index.cast_signed())?;
+    forget_oldest(sql)
 }
 
 fn leap_ahead(sql: &Sql, ahead_ms: i64, index: i64) -> Result<()> {
@@ -86,36 +88,42 @@ fn leap_ahead(sql: &Sql, ahead_ms: i64, index: i64) -> Result<()> {
 fn add_leap(sql: &Sql, leap_ms: i64, index: i64) -> Result<()> {
     sql.change("INSERT INTO outrigger_leaps VALUES (?, ?, 0)", params![index, leap_ms])?;
 
-    let select = "SELECT entry, net_ms FROM outrigger_leaps ORDER BY entry";
-    let spans: Vec<(i64, i64)> =
-        sql.own(select)?.query_map([], |row| row.try_into())?.collect::<Result<_>>()?;
     let mut first = 0;
-    for (end, net_ms) in spans {
+    for (end, net_ms) in spans(sql)? {
         let by_ms = net_ms.saturating_add(leap_ms).min(0) - net_ms.min(0);
-        if by_ms != 0 {
-            move_work(sql, first, end, by_ms)?;
-        }
+        move_work(sql, first, end, by_ms)?;
         first = end;
     }
-    sql.change("UPDATE outrigger_leaps SET net_ms = net_ms + ?", params![leap_ms])?;
-
-    forget_oldest(sql)
+    sql.change("UPDATE outrigger_leaps SET net_ms = net_ms + ?", params![leap_ms]).map(drop)
 }
 
 /// The work of two rows gets the larger sum, with which neither is early.
 fn forget_oldest(sql: &Sql) -> Result<()> {
-    let delete = "DELETE FROM outrigger_leaps WHERE entry = (SELECT min(entry) FROM outrigger_leaps) \
-                  AND (SELECT count(*) FROM outrigger_leaps) > ? RETURNING net_ms";
-    let Some(net_ms) = sql.take_row(delete, params![KEPT_LEAPS], |row| row.get::<_, i64>(0))?
-    else {
+    let spans = spans(sql)?;
+    let [(oldest, oldest_ms), (next, next_ms), ..] = spans[..] else { return Ok(()) };
+    if spans.len() <= KEPT_LEAPS {
         return Ok(());
-    };
-    let update = "UPDATE outrigger_leaps SET net_ms = max(net_ms, ?) WHERE entry = (SELECT min(entry) FROM outrigger_leaps)";
-    sql.change(update, params![net_ms]).map(drop)
+    }
+
+    let net_ms = oldest_ms.max(next_ms);
+    move_work(sql, 0, oldest, net_ms.min(0) - oldest_ms.min(0))?;
+    move_work(sql, oldest, next, net_ms.min(0) - next_ms.min(0))?;
+    sql.change("DELETE FROM outrigger_leaps WHERE entry = ?", params![oldest])?;
+    let update = "UPDATE outrigger_leaps SET net_ms = ? WHERE entry = ?";
+    sql.change(update, params![net_ms, next]).map(drop)
+}
+
+/// Returns the entry of each leap, and the sum for the work before it.
+fn spans(sql: &Sql) -> Result<Vec<(i64, i64)>> {
+    let select = "SELECT entry, net_ms FROM outrigger_leaps ORDER BY entry";
+    sql.own(select)?.query_map([], |row| row.try_into())?.collect()
 }
 
 /// Moves the deadlines that the entries from `first` on and before `end` have set.
 fn move_work(sql: &Sql, first: i64, end: i64, by_ms: i64) -> Result<()> {
+    if by_ms == 0 {
+        return Ok(());
+    }
     [
         "UPDATE outrigger_work SET at_ms = max(at_ms + ?3, 0), due_ms = max(due_ms + ?3, 0) \
          WHERE entry >= ?1 AND entry < ?2 AND failed_entry IS NULL",
