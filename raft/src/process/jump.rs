@@ -3,7 +3,7 @@
 //! The old cluster may have continued after its state was saved. Its clients then hold indexes
 //! (`ETag`s, positions of watches) that must not get another meaning. A log has no gaps, so the jump
 //! is a snapshot of the whole loaded state, under a new index. A saved file is such a state, so its only
-//! copy is the jump. After a log, the jump costs a further copy.
+//! copy is the jump. After a log, the snapshot that ends the replay [gets the new index](Jump::at_once).
 //!
 //! The *origin* is the id of the first cluster. State machines get it, because it seeds their
 //! random numbers. Snapshots carry it, so a new node attaches its state machine only after its
@@ -30,6 +30,7 @@ use super::{RunError, StorageOptions, Stored};
 use crate::archive;
 use crate::consensus::{Index, LogId, Membership, SnapshotMeta};
 use crate::membership::identity::{DataDir, IdentityError};
+use crate::pipeline::snapshot_capture::Label;
 use crate::session::{SessionTable, Sessions};
 use crate::settings::Config;
 use crate::snapshots::storage::{SnapshotReader, Store};
@@ -39,6 +40,8 @@ const FILE: &str = super::JUMP_FILE;
 /// Indexes stay below 2^53, so that they are exact in JavaScript. This is in the year 2184, and
 /// leaves room for 2^51 entries.
 const MAX_CLOCK_US: u64 = 3 << 51;
+/// No replay adds so many entries. So a snapshot that is this far beyond the old log has the new index.
+const FAR: u64 = 1 << 20;
 /// The highest index that an operator may choose.
 #[doc(hidden)]
 pub const MAX_FIRST_INDEX: u64 = MAX_CLOCK_US;
@@ -86,6 +89,21 @@ impl Jump {
         }
     }
 
+    /// Returns the head with which a snapshot of the whole loaded state is the jump itself. Returns `None` if the new index
+    /// is near the old ones, or needs a warning: then [`attempt`] copies that snapshot.
+    pub(super) fn at_once(self, taken: &Label) -> Option<Label> {
+        let Label { meta, session_table } = taken;
+        let clock = clock();
+        let index = self.first.unwrap_or_else(|| new_index(clock, meta.last.index));
+        let is_far = index.0.saturating_sub(meta.last.index.0) >= FAR;
+        let is_whole = meta.last.index >= self.after;
+
+        (is_whole && is_far && !is_behind(clock, session_table)).then(|| {
+            let last = LogId::new(meta.last.term, index);
+            label(last, meta.membership.clone(), session_table.clone())
+        })
+    }
+
     fn encode(self) -> Vec<u8> {
         let mut bytes = [&self.after.0.to_le_bytes()[..], &self.origin.to_le_bytes()].concat();
         bytes.extend(self.first.into_iter().flat_map(|first| first.0.to_le_bytes()));
@@ -104,7 +122,7 @@ impl Jump {
 }
 
 /// Makes a jump that is due. Returns it instead if no snapshot contains all old entries yet. After
-/// a crash in the middle, the log jumps once more.
+/// a crash in the middle, the log may jump once more.
 ///
 /// # Errors
 /// The data directory cannot be used.
@@ -121,9 +139,20 @@ pub(super) fn attempt(
     let Stored { mut wal, store, session_table, .. } = Stored::open(disk, &options)?;
     let whole = store.newest().filter(|newest| newest.meta.last.index >= jump.after);
     let Some((whole, session_table)) = whole.zip(session_table) else { return Ok(Some(jump)) };
-    let (state, end) = (store.read(&whole)?, wal.last());
-    let whole = Whole { state, session_table, membership: whole.meta.membership, end };
-    whole.jump(jump.first, &mut wal, &store, cluster)?;
+
+    if whole.meta.last.index.0 - jump.after.0 >= FAR {
+        // Opening the log has let it continue there.
+        announce(jump.after, whole.meta.last.index, &session_table);
+    } else {
+        store.set_origin(jump.origin);
+        let state = store.read(&whole)?;
+        let membership = whole.meta.membership;
+        let whole = Whole { state, session_table, membership, end: wal.last() };
+        whole.jump(jump.first, &mut wal, &store, cluster)?;
+    }
+    // Without the file `jump`, a snapshot of the old cluster would be refused.
+    store.keep_only_newest()?;
+
     let link = data_dir.path().join(LOADED_LINK);
     if let Ok(source) = fs::read_link(&link) {
         archive::remove_restored(&source);
@@ -153,32 +182,50 @@ impl Whole {
         cluster: u128,
     ) -> Result<(), RunError> {
         let Self { state, session_table, membership, end } = self;
-        let clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let clock = clock();
         let next = end.index.next();
         let index = first.map_or_else(|| new_index(clock, end.index), |first| first.max(next));
-        if first.is_none()
-            && (index == next || clock < Duration::from_millis(session_table.time_ms()))
-        {
+        if first.is_none() && (index == next || is_behind(clock, &session_table)) {
             tracing::warn!(
                 "the clock is behind that of the old cluster, so old ETags and log positions may be used \
                  again. If this clock is wrong, set it, and load again"
             );
         }
-        let mut sessions = Sessions::from_table(session_table);
-        sessions.advance(index);
-        sessions.compacted(index);
-        // The old cluster may have performed them, or may still run.
-        sessions.begin_after_load();
-        let last = LogId::new(end.term, index);
-        let meta = SnapshotMeta { last, membership, membership_index: index };
-        store.copy_state(state, &meta, cluster, &sessions.session_table().encode())?;
+
+        let Label { meta, session_table } =
+            label(LogId::new(end.term, index), membership, session_table);
+        store.copy_state(state, &meta, cluster, &session_table.encode())?;
         wal.compact(&meta).map_err(FatalError::from)?;
-        if sessions.holds_effects() {
-            tracing::info!("effects of the program are held until `outrigger effects resume`");
-        }
-        tracing::info!(old = end.index.0, new = index.0, "the loaded log continues at a new index");
+        announce(end.index, index, &session_table);
         Ok(())
     }
+}
+
+/// Returns what the loaded state has in its snapshot at the new index.
+fn label(last: LogId, membership: Membership, session_table: SessionTable) -> Label {
+    let mut sessions = Sessions::from_table(session_table);
+    sessions.advance(last.index);
+    sessions.compacted(last.index);
+    // The old cluster may have performed them, or may still run.
+    sessions.begin_after_load();
+
+    let meta = SnapshotMeta { last, membership, membership_index: last.index };
+    Label { meta, session_table: sessions.session_table() }
+}
+
+fn announce(old: Index, new: Index, session_table: &SessionTable) {
+    if Sessions::from_table(session_table.clone()).holds_effects() {
+        tracing::info!("effects of the program are held until `outrigger effects resume`");
+    }
+    tracing::info!(old = old.0, new = new.0, "the loaded log continues at a new index");
+}
+
+fn clock() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}
+
+fn is_behind(clock: Duration, old: &SessionTable) -> bool {
+    clock < Duration::from_millis(old.time_ms())
 }
 
 /// `clock`: time since 1970. No cluster keeps up one entry in each microsecond, so the clock is also
@@ -201,6 +248,29 @@ mod tests {
             (u64::MAX, 7, (1 << 53) - (1 << 51)),
         ] {
             assert_eq!(new_index(Duration::from_secs(clock_s), Index(last)), Index(expected));
+        }
+    }
+
+    #[test]
+    fn snapshot_is_the_jump_only_if_it_is_whole_and_the_new_index_far() {
+        for (taken, first, expected) in [
+            (9, Some(9 + FAR), Some(9 + FAR)),
+            (9, Some(8 + FAR), None),
+            (9, Some(9), None),
+            (7, Some(1 << 40), None),
+        ] {
+            let last = LogId::new(crate::consensus::Term(3), Index(taken));
+            let meta = SnapshotMeta {
+                last,
+                membership: Membership::default(),
+                membership_index: Index(1),
+            };
+            let taken = Label { meta, session_table: Sessions::after(last.index).session_table() };
+            let jump = Jump { after: Index(8), origin: 7, first: first.map(Index) };
+
+            let ends =
+                jump.at_once(&taken).map(|it| [it.meta.last.index, it.session_table.last_index()]);
+            assert_eq!(ends, expected.map(|index| [Index(index); 2]));
         }
     }
 

@@ -155,6 +155,8 @@ struct SavedSnapshot {
     last: LogId,
     session_table: SessionTable,
     state: SnapshotReader,
+    /// Whether the file has this very session table.
+    is_unchanged: bool,
 }
 
 impl Saved {
@@ -182,7 +184,7 @@ impl Saved {
         // Without the sessions: the table can be newer than the state in this file.
         let session_table = table.without_sessions(last.index);
         let origin = state.origin();
-        let snapshot = Some(SavedSnapshot { last, session_table, state });
+        let snapshot = Some(SavedSnapshot { last, session_table, state, is_unchanged: false });
         Ok(Self { snapshot, log: None, term: last.term, origin })
     }
 
@@ -201,10 +203,11 @@ impl Saved {
             return Err(RunError::NothingToLoad);
         }
         let origin = Jump::read(&data_dir)?.map(|jump| jump.origin).or(store.origin());
-        let origin = origin.or(options.cluster).ok_or(RunError::NothingToLoad)?;
+        let origin = origin.or(data_dir.identity().cluster).ok_or(RunError::NothingToLoad)?;
         let snapshot = match store.newest().zip(session_table) {
             Some((newest, session_table)) => Some(SavedSnapshot {
                 last: newest.meta.last,
+                is_unchanged: session_table.last_index() <= wal.last().index,
                 // The node may not have received all entries that are in the table.
                 session_table: session_table.up_to(wal.last().index),
                 state: store.read(&newest)?,
@@ -224,14 +227,18 @@ impl Saved {
         membership: &Membership,
         first: Option<Index>,
     ) -> Result<bool, RunError> {
-        if let Some(SavedSnapshot { last, session_table, state }) = self.snapshot {
+        if let Some(SavedSnapshot { last, session_table, state, is_unchanged }) = self.snapshot {
             let membership = membership.clone();
             if self.log.is_none() {
                 let whole = Whole { state, session_table, membership, end: last };
                 whole.jump(first, &mut log, store, cluster)?;
             } else {
                 let meta = SnapshotMeta { last, membership, membership_index: last.index };
-                store.copy_state(state, &meta, cluster, &session_table.encode())?;
+                // Only this node reads it, and only until the jump.
+                let is_shared = is_unchanged && store.share(&state)?;
+                if !is_shared {
+                    store.copy_state(state, &meta, cluster, &session_table.encode())?;
+                }
                 log.compact(&meta).map_err(FatalError::from)?;
             }
         }
@@ -277,6 +284,8 @@ fn copy_entries(from: &mut Wal, to: &mut Wal, membership: &Membership) -> Result
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::MetadataExt;
+
     use bytes::Bytes;
 
     use super::*;
@@ -339,7 +348,7 @@ mod tests {
                 load(&config, &old, NodeInfo::default(), &mut data_dir, &disk).unwrap();
             }
             let options = StorageOptions::of(&config, &data_dir);
-            assert!(options.cluster.is_some_and(|cluster| cluster != 7), "{options:?}");
+            assert!(data_dir.identity().cluster.is_some_and(|cluster| cluster != 7));
             let stored = Stored::open(&disk, &options).unwrap();
             assert_eq!((stored.restored.last, stored.restored.hard_state.term), (id(8), Term(4)));
             assert_eq!(stored.wal.first_index(), Index(table.map_or(1, |_| 6)));
@@ -347,7 +356,8 @@ mod tests {
             let table_end = stored.session_table.map(|table| table.last_index().0);
             assert_eq!(table_end, table.map(|index| index.min(8)));
             let memberships = stored.restored.memberships.iter().map(|(_, found)| found);
-            let snapshots = stored.restored.base.iter().map(|base| &base.membership);
+            let snapshots = stored.restored.base.iter().chain(&stored.restored.snapshot);
+            let snapshots = snapshots.map(|meta| &meta.membership);
             for membership in memberships.chain(snapshots) {
                 assert_eq!(membership.voters, [us].into());
             }
@@ -357,7 +367,7 @@ mod tests {
     #[test]
     fn log_jumps_when_a_snapshot_has_all_old_entries() {
         let disk: Arc<dyn Disk> = Arc::new(RealDisk);
-        // In the second case, a jump crashed after its snapshot, before it compacted the log.
+        // In the second case, the snapshot has the new index already.
         for snapshot in [8, 1 << 50] {
             let root = tempfile::tempdir().unwrap();
             let (old, new) = (root.path().join("old"), root.path().join("new"));
@@ -367,17 +377,48 @@ mod tests {
             load(&config, &old, NodeInfo::default(), &mut data_dir, &disk).unwrap();
             let due = Jump { after: Index(8), origin: 7, first: None };
             assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), Some(due));
-            let options = StorageOptions::of(&config, &data_dir);
-            let store = options.open_snapshots(&disk).unwrap();
+            let store = Stored::open(&disk, &StorageOptions::of(&config, &data_dir)).unwrap().store;
+            store.set_origin(due.origin);
             let meta = SnapshotMeta { last: id(snapshot), ..store.newest().unwrap().meta };
             let sessions = Sessions::after(Index(snapshot)).session_table().encode();
-            store.take(&meta, options.cluster.unwrap(), &sessions).unwrap().finish().unwrap();
+            let cluster = data_dir.identity().cluster.unwrap();
+            let taken = store.take(&meta, cluster, &sessions).unwrap().finish().unwrap();
+
             assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), None);
             assert_eq!(Jump::read(&data_dir).unwrap(), None);
+            let options = StorageOptions::of(&config, &data_dir);
             let Stored { wal, store, .. } = Stored::open(&disk, &options).unwrap();
-            assert!(wal.last().index > Index(1 << 50));
+            assert!(wal.last().index >= Index(1 << 50));
             assert_eq!((store.all().len(), store.origin()), (1, Some(7)));
+            let is_copied = store.newest().unwrap().id != taken.id;
+            assert_eq!(is_copied, snapshot == 8);
         }
+    }
+
+    /// Found with 1 GB: a restore from an archive wrote the data eight times.
+    #[test]
+    fn loaded_snapshot_is_not_copied_before_the_jump() {
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk);
+        let root = tempfile::tempdir().unwrap();
+        let (old, new) = (root.path().join("old"), root.path().join("new"));
+        write_node(&old, &disk, Some(5));
+        let config = config(&new);
+        let mut data_dir = DataDir::open(&new.join("raft")).unwrap();
+        load(&config, &old, NodeInfo::default(), &mut data_dir, &disk).unwrap();
+        let file = fs::read_dir(data_dir.snapshots()).unwrap().next().unwrap().unwrap();
+        assert_eq!(file.metadata().unwrap().nlink(), 2);
+
+        // The new node does not depend on the old one. Here, its snapshot has all entries.
+        fs::remove_dir_all(&old).unwrap();
+        Jump { after: Index(5), origin: 7, first: None }.write(&data_dir, &*disk).unwrap();
+        assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), None);
+
+        let options = StorageOptions::of(&config, &data_dir);
+        assert_eq!(options.cluster, data_dir.identity().cluster);
+        let store = options.open_snapshots(&disk).unwrap();
+        let [only] = &store.all()[..] else { panic!("{:?}", store.all()) };
+        assert_eq!(only.meta.membership.voters, [data_dir.identity().node].into());
+        assert_eq!(store.origin(), Some(7));
     }
 
     #[test]

@@ -19,6 +19,7 @@ use protocol::task::spawn_blocking;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
+use super::jump::Jump;
 use super::start::Opened;
 use super::{RunError, RunMode, Spawner, panic_text};
 use crate::backoff::Backoff;
@@ -27,7 +28,7 @@ use crate::consensus::Index;
 use crate::pipeline::ask;
 use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::EntriesEvent;
-use crate::pipeline::snapshot_capture::SnapshotRequest;
+use crate::pipeline::snapshot_capture::{Relabelling, SnapshotRequest};
 use crate::settings::Config;
 
 /// Makes the node a scratch node. Its queries have this time, in milliseconds since 1970.
@@ -69,8 +70,9 @@ pub(super) async fn run(
 
 /// The additional tasks of a node that applies old entries.
 pub(super) struct Replay {
-    /// Last entry of the old cluster.
-    pub(super) last: Index,
+    pub(super) jump: Jump,
+    /// Lets the last snapshot be the jump.
+    pub(super) relabelling: Arc<Relabelling>,
     pub(super) snapshot_requests: mpsc::Sender<SnapshotRequest>,
     pub(super) stop: watch::Sender<bool>,
     pub(super) inbox: mpsc::Sender<EntriesEvent>,
@@ -84,13 +86,13 @@ impl Replay {
         inbox: &mut mpsc::Receiver<EntriesEvent>,
         status: &mut watch::Receiver<CommitsStatus>,
     ) {
-        tracing::info!(last = self.last.0, "{RESTORING}; clients and other nodes must wait");
+        tracing::info!(last = self.jump.after.0, "{RESTORING}; clients and other nodes must wait");
         let (stage, filtered) = mpsc::channel(inbox.max_capacity());
         let is_scratch = scratch_time_ms().is_some();
         tasks.spawn(keep_others_out(
             std::mem::replace(inbox, filtered),
             stage,
-            self.last,
+            self.jump.after,
             is_scratch,
         ));
         if is_scratch {
@@ -99,7 +101,7 @@ impl Replay {
         let (shown, filtered) = watch::channel(status.borrow().clone());
         let real = std::mem::replace(status, filtered);
         let (reason, reasons) =
-            watch::channel(format!("{RESTORING}, up to entry {}", self.last).into());
+            watch::channel(format!("{RESTORING}, up to entry {}", self.jump.after).into());
         tasks.spawn(show_as_not_ready(real.clone(), shown, reasons));
         tasks.spawn(self.stop_after_snapshot(real, reason));
     }
@@ -110,14 +112,17 @@ impl Replay {
         reason: watch::Sender<Arc<str>>,
     ) {
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
-        let is_applied = |now: &CommitsStatus| now.has_state() && now.applied >= self.last;
+        let is_applied = |now: &CommitsStatus| now.has_state() && now.applied >= self.jump.after;
         while status.wait_for(is_applied).await.is_ok() {
             if !self.has_last_version().await {
                 sleep(SWITCH_INTERVAL).await;
                 continue;
             }
+
+            let jump = self.jump;
+            self.relabelling.get_or_init(|| Box::new(move |taken| jump.at_once(taken)));
             match ask(&self.snapshot_requests, |request| request).await {
-                Some(Ok(taken)) if taken.meta.last.index >= self.last => {
+                Some(Ok(taken)) if taken.meta.last.index >= self.jump.after => {
                     self.stop.send_replace(true);
                     return;
                 }
@@ -213,7 +218,8 @@ mod tests {
         let (inbox, mut events) = mpsc::channel(1);
         let (snapshot_requests, stop) = (mpsc::channel(1).0, watch::Sender::new(false));
         let mut tasks = Spawner::default();
-        Replay { last: Index(7), snapshot_requests, stop, inbox }.spawn(
+        let jump = Jump { after: Index(7), origin: 1, first: None };
+        Replay { jump, relabelling: Arc::default(), snapshot_requests, stop, inbox }.spawn(
             &mut tasks,
             &mut events,
             &mut status,

@@ -197,9 +197,10 @@ impl Opened {
         // While a loaded state is replayed, the handlers see a status that is not ready, and no request reaches the stages.
         let mut tasks = Spawner::default();
         let mut shown_status = common.status.clone();
-        if let Some(Jump { after: last, .. }) = jump {
+        if let Some(jump) = jump {
             let replay = Replay {
-                last,
+                jump,
+                relabelling: Arc::clone(&snapshotter.relabelling),
                 snapshot_requests: common.snapshot_requests.clone(),
                 stop: stop.clone(),
                 inbox: common.inbox.clone(),

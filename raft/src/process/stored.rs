@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::RunError;
+use super::{JUMP_FILE, RunError};
 use crate::consensus::{Index, Restored, SnapshotMeta};
 use crate::fatal::FatalError;
 use crate::membership::identity::DataDir;
@@ -24,7 +24,7 @@ pub struct StorageOptions {
     pub wal: PathBuf,
     /// Directory of the snapshots.
     pub snapshots: PathBuf,
-    /// Cluster of the node; `None` if it belongs to none yet.
+    /// Cluster of the node; `None` if it belongs to none yet, or may still have a snapshot of the one that it has loaded.
     pub cluster: Option<u128>,
     /// Number of snapshots to keep.
     pub keep_snapshots: usize,
@@ -42,8 +42,9 @@ impl StorageOptions {
             ..Options::default()
         };
         let (wal, snapshots) = (data_dir.wal(), data_dir.snapshots());
-        let (cluster, keep_snapshots) = (data_dir.identity().cluster, config.keep_snapshots);
-        Self { wal, snapshots, cluster, keep_snapshots, log }
+        let is_loading = data_dir.path().join(JUMP_FILE).exists();
+        let cluster = data_dir.identity().cluster.filter(|_| !is_loading);
+        Self { wal, snapshots, cluster, keep_snapshots: config.keep_snapshots, log }
     }
 
     pub(super) fn open_log(&self, disk: &Arc<dyn Disk>) -> Result<(Wal, Restored), OpenError> {
@@ -78,6 +79,11 @@ impl Stored {
     pub fn open(disk: &Arc<dyn Disk>, options: &StorageOptions) -> Result<Self, RunError> {
         let (mut wal, log) = options.open_log(disk)?;
         let store = options.open_snapshots(disk)?;
+        if let (None, Some(base)) = (options.cluster, &log.base) {
+            // A loaded snapshot names the old nodes, and the log the new one.
+            store.describe(base);
+        }
+
         let (snapshot, session_table) = newest_usable(&store)?.unzip();
         let Joined { mut restored, replace_log } = continuity::join(log, snapshot.clone())?;
         if let Some(base) = &replace_log {

@@ -13,8 +13,8 @@
 mod schedule;
 mod taking;
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, UNIX_EPOCH};
 
 use protocol::compat::Worded;
@@ -23,13 +23,14 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::backoff::Backoff;
-use crate::consensus::NodeId;
+use crate::consensus::{NodeId, SnapshotMeta};
 use crate::counters::Metrics;
 use crate::membership::node::Node;
 use crate::pipeline::ask;
 use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::KnownMachine;
+use crate::session::SessionTable;
 use crate::snapshots::storage::{Store, StoredSnapshot};
 
 pub use self::schedule::Schedule;
@@ -47,6 +48,16 @@ const MAX_PAUSE: Duration = Duration::from_mins(40);
 
 /// An operator's request, answered when the snapshot is durable. The error is text for operators.
 pub type SnapshotRequest = oneshot::Sender<Worded<StoredSnapshot>>;
+
+/// What a snapshot has beside the data of the state machine.
+#[derive(Debug)]
+pub(crate) struct Label {
+    pub(crate) meta: SnapshotMeta,
+    pub(crate) session_table: SessionTable,
+}
+
+/// Set when a load needs only one more snapshot. It may give that a later index, at which the log continues after the next start.
+pub(crate) type Relabelling = OnceLock<Box<dyn Fn(&Label) -> Option<Label> + Send + Sync>>;
 
 /// The task that takes snapshots.
 #[derive(Debug)]
@@ -80,11 +91,15 @@ pub struct Snapshotter {
 impl Snapshotter {
     /// Runs until the process ends.
     pub async fn run(self) {
-        self.run_with(watch::channel(false).1).await;
+        self.run_with(watch::channel(false).1, Arc::default()).await;
     }
 
     /// `is_urgent` becomes true when the stop of the process waits for a snapshot.
-    pub(crate) async fn run_with(mut self, is_urgent: watch::Receiver<bool>) {
+    pub(crate) async fn run_with(
+        mut self,
+        is_urgent: watch::Receiver<bool>,
+        relabelling: Arc<Relabelling>,
+    ) {
         self.node.known_cluster().await;
         let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
         let (mut not_before, mut rested) = (Instant::now(), Instant::now());
@@ -124,7 +139,7 @@ impl Snapshotter {
             }
             let was_due = is_owed || self.is_due(false, rested);
             let begun = Instant::now();
-            let taken = self.take_and_count_seconds(&is_urgent).await;
+            let taken = self.take_and_count_seconds(&is_urgent, &relabelling).await;
             // An operator may have got the last snapshot again, in no time.
             took = planned.take().map(|_| begun.elapsed()).filter(|_| taken.is_ok()).or(took);
             self.metrics.snapshot_running_s.store(0, Ordering::Relaxed);
@@ -186,6 +201,7 @@ impl Snapshotter {
     async fn take_and_count_seconds(
         &self,
         is_urgent: &watch::Receiver<bool>,
+        relabelling: &Relabelling,
     ) -> Result<StoredSnapshot, TakeError> {
         let counting = async {
             let begun = Instant::now();
@@ -195,7 +211,7 @@ impl Snapshotter {
             }
         };
         tokio::select! {
-            taken = self.take(is_urgent) => taken,
+            taken = self.take(is_urgent, relabelling) => taken,
             never = counting => never,
         }
     }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use protocol::machine::snapshot::Relabel;
 use protocol::machine::{
     self as contract, Attach, BeginSnapshot, CONTRACT_VERSION, ReadSnapshot, SnapshotChunk,
     SnapshotInfo, StateMachineServiceClient,
@@ -14,7 +15,7 @@ use tarpc::client::RpcError;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::Snapshotter;
+use super::{Label, Relabelling, Snapshotter};
 use crate::consensus::{Index, LogId, SnapshotMeta, Term};
 use crate::deadline;
 use crate::pipeline::ask;
@@ -61,6 +62,7 @@ impl Snapshotter {
     pub(super) async fn take(
         &self,
         is_urgent: &watch::Receiver<bool>,
+        relabelling: &Relabelling,
     ) -> Result<StoredSnapshot, TakeError> {
         let begun = Instant::now();
         let (client, applied) = self.attach().await?;
@@ -75,8 +77,10 @@ impl Snapshotter {
             return Ok(newest);
         }
         let session_table = self.capture(pinned.index, is_urgent.clone()).await?;
-        let meta = self.describe(pinned).await?;
-        let taken = self.write(&client, info.snapshot, meta, session_table, is_urgent).await?;
+        let own = Label { meta: self.describe(pinned).await?, session_table };
+        let label = relabelling.get().and_then(|relabel| relabel(&own)).unwrap_or(own);
+
+        let taken = self.write(&client, &info, label, is_urgent).await?;
         self.metrics.snapshots_taken.inc();
         tracing::info!(
             index = taken.meta.last.index.0,
@@ -84,6 +88,11 @@ impl Snapshotter {
             took_ms = begun.elapsed().as_millis(),
             "took a snapshot"
         );
+        if taken.meta.last != pinned {
+            // This log does not have that entry.
+            return Ok(taken);
+        }
+
         let kept = self.store.all();
         let oldest = kept.first().map_or(taken.meta.last.index, |oldest| oldest.meta.last.index);
         let event = EntriesEvent::SnapshotTaken { meta: taken.meta.clone(), oldest };
@@ -162,18 +171,19 @@ impl Snapshotter {
     async fn write(
         &self,
         client: &StateMachineServiceClient,
-        snapshot: u64,
-        meta: SnapshotMeta,
-        session_table: SessionTable,
+        pinned: &SnapshotInfo,
+        Label { meta, session_table }: Label,
         is_urgent: &watch::Receiver<bool>,
     ) -> Result<StoredSnapshot, TakeError> {
+        let last = contract::LogId { term: meta.last.term.0, index: meta.last.index.0 };
+        let mut relabel = (last.index != pinned.applied_index).then(|| Relabel::new(last));
         let (store, cluster) = (self.store.clone(), self.node.known_cluster().await);
         let begin = move || store.take(&meta, cluster, &session_table.encode());
         let mut file = spawn_blocking(begin).await??;
         let mut limiter = RateLimiter::new(self.bytes_per_s);
         let mut offset = 0;
         loop {
-            let chunk = match self.read(client, snapshot, offset).await {
+            let chunk = match self.read(client, pinned.snapshot, offset).await {
                 Ok(chunk) => chunk,
                 Err(error) => {
                     // Dropping the file deletes it, which can take long.
@@ -183,8 +193,10 @@ impl Snapshotter {
             };
             let length = chunk.bytes.len();
             offset += length as u64;
-            file = push(file, chunk.bytes).await?;
+            let bytes = relabel.as_mut().map(|it| it.push(&chunk.bytes).into());
+            file = push(file, bytes.unwrap_or(chunk.bytes)).await?;
             if chunk.last {
+                file = push(file, relabel.map(Relabel::finish).unwrap_or_default().into()).await?;
                 return Ok(spawn_blocking(move || file.finish()).await??);
             }
             if !*is_urgent.borrow() {

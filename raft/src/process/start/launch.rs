@@ -179,7 +179,7 @@ impl Launch {
             bytes_per_s: config.snapshot_bytes_per_s,
             metrics: Arc::clone(metrics),
         };
-        self.tasks.spawn(snapshotter.run_with(urgency));
+        self.tasks.spawn(snapshotter.run_with(urgency, ends.relabelling));
 
         let last_snapshot = LastSnapshot {
             drained,

@@ -2,6 +2,8 @@
 //!
 //! A task learns that another has ended when their queue closes. So an end that only one task has is never copied.
 
+use std::sync::Arc;
+
 use protocol::client::operator::Plea;
 use tokio::sync::{mpsc, watch};
 
@@ -11,7 +13,7 @@ use crate::peer::gossip_link::GossipView;
 use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, LinkCall, LinkEvent};
 use crate::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
 use crate::pipeline::machine_link::KnownMachine;
-use crate::pipeline::snapshot_capture::{MAX_SNAPSHOT_REQUESTS, SnapshotRequest};
+use crate::pipeline::snapshot_capture::{MAX_SNAPSHOT_REQUESTS, Relabelling, SnapshotRequest};
 use crate::process::tasks::{Extras, QUEUE_EVENTS, Synced};
 
 /// Calls that wait for the connection to the state machine.
@@ -62,6 +64,7 @@ pub(super) struct PipelineEnds {
 }
 
 pub(super) struct SnapshotterEnds {
+    pub(super) relabelling: Arc<Relabelling>,
     pub(super) requests: mpsc::Receiver<SnapshotRequest>,
     pub(super) commits: mpsc::Sender<CommitsEvent>,
 }
@@ -115,7 +118,11 @@ impl Wires {
         Self {
             common,
             pipeline: PipelineEnds { inbox, commits, extras, status, leader, committed },
-            snapshotter: SnapshotterEnds { requests: snapshot_requests, commits: to_commits },
+            snapshotter: SnapshotterEnds {
+                requests: snapshot_requests,
+                commits: to_commits,
+                relabelling: Arc::default(),
+            },
             machine: MachineEnds { calls, events: to_link_events, known: machine },
             failures,
             synced,

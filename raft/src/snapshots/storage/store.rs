@@ -10,6 +10,7 @@ use super::file::AppendFile;
 use super::frame::Head;
 use super::names::{self, PART, TAKING};
 use super::{SnapshotDamage, SnapshotError, SnapshotId, SnapshotReader, StoredSnapshot};
+use crate::consensus::SnapshotMeta;
 use crate::wal::{Disk, DiskError, During};
 
 /// Free bytes that a received snapshot must leave to the log.
@@ -113,6 +114,26 @@ impl Store {
         }
     }
 
+    /// For `--load`: gives the file of another node's snapshot a second name here. Returns false if the file system
+    /// cannot do that. The file keeps its cluster and its membership, so see [`Self::describe`].
+    pub(crate) fn share(&self, file: &SnapshotReader) -> Result<bool, SnapshotError> {
+        let own = self.path(&names::of(file.head.meta.last));
+        if std::fs::hard_link(&file.path, own).is_err() {
+            return Ok(false);
+        }
+
+        self.disk.sync_dir(&self.dir).during("sync", &self.dir)?;
+        Ok(true)
+    }
+
+    /// Lists the snapshot that ends at the same entry with this membership, in place of the one in its file.
+    pub(crate) fn describe(&self, meta: &SnapshotMeta) {
+        let mut state = self.state();
+        if let Some(same) = state.snapshots.iter_mut().find(|it| it.meta.last == meta.last) {
+            same.meta.clone_from(meta);
+        }
+    }
+
     /// Returns the newest snapshot.
     pub fn newest(&self) -> Option<StoredSnapshot> {
         self.state().snapshots.last().cloned()
@@ -128,7 +149,7 @@ impl Store {
         self.discard(&self.part_path());
     }
 
-    /// For a purge: deletes all but the newest snapshot, the damaged ones, and a part that is not being received.
+    /// For a purge and a jump: deletes all but the newest snapshot, the damaged ones, and a part that is not being received.
     pub(crate) fn keep_only_newest(&self) -> Result<(), SnapshotError> {
         let mut state = self.state();
         let too_many = state.snapshots.len().saturating_sub(1);
