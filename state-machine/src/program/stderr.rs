@@ -111,6 +111,13 @@ impl LastError {
     }
 
     fn note(&self, text: &str) {
+        // Node.js prints these below the error, and the name of a function can have that word.
+        if text.starts_with("at ") && text.contains(':')
+            || text.starts_with("Emitted 'error' event")
+        {
+            return;
+        }
+
         let last = &mut self.heard().line;
         if is_place_of_panic(last) {
             *last = start_of(format!("{last} {text}").as_bytes(), SHOWN_BYTES);
@@ -358,6 +365,14 @@ mod tests {
             assert_eq!(read(&format!("Error: before\n{text}\nafter")).0, expected);
             assert_eq!(read(&format!("{text}\n{PYTHON}\n")).0.len(), 2, "{text}");
         }
+    }
+
+    /// Found with a web server in the program: the reason for its end was a frame of the stack.
+    #[test]
+    fn frame_is_not_taken_for_the_error() {
+        let text = "Error: listen EADDRINUSE\n    at Server.listen (node:net:2008:16)\n\
+                    Emitted 'error' event on Server instance at:\n    at emitErrorNT (node:net:2044:8)\n\nNode.js v24";
+        assert_eq!(read(text).1, "Error: listen EADDRINUSE");
     }
 
     #[test]

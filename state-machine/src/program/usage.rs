@@ -10,7 +10,7 @@ use super::progress::sum_of;
 const LEAST_PAUSE: Duration = Duration::from_millis(1);
 const PAUSE_FACTOR: u32 = 20;
 /// To read the memory takes longer than to count the files.
-const MEMORY_PAUSE: Duration = Duration::from_millis(100);
+const MEMORY_PAUSE: Duration = Duration::from_millis(500);
 
 /// What a program has taken since it was ready.
 #[derive(Clone, Copy, Debug, Default)]

@@ -164,6 +164,18 @@ impl<L: Launcher> Drop for QueryWorkers<L> {
     }
 }
 
+/// Returns the answer to a query whose process has ended for this reason.
+fn lost(reason: &str) -> CommandResult {
+    if reason.to_ascii_lowercase().contains("address already in use") {
+        // It would be the same at each try, and on each node.
+        return query_failed(
+            "the program listens on a port, and its further processes for queries cannot have that, too (EADDRINUSE). \
+             Put the web server into a file of its own, and name that as `web` in outrigger.toml",
+        );
+    }
+    unavailable(without_output(reason))
+}
+
 impl<L: Launcher> Worker<L> {
     fn work(mut self, shared: &Shared) {
         let mut idle_since = Instant::now();
@@ -171,9 +183,7 @@ impl<L: Launcher> Worker<L> {
         while !queue.is_closed {
             if let Some(job) = queue.take_job(self.number) {
                 drop(queue);
-                let answer = self.answer(&job).unwrap_or_else(|error| {
-                    unavailable(without_output(&error.to_string()).to_owned())
-                });
+                let answer = self.answer(&job).unwrap_or_else(|error| lost(&error.to_string()));
                 idle_since = Instant::now();
 
                 // Before the answer: the next query of its client must not start another process.
@@ -247,7 +257,7 @@ impl<L: Launcher> Worker<L> {
                 Ok(if is_to_blame {
                     query_failed(broken.to_string())
                 } else {
-                    unavailable(broken.to_string())
+                    lost(&broken.to_string())
                 })
             }
         }

@@ -108,8 +108,7 @@ impl Readers {
 impl Database {
     /// Call it before the transaction of a query begins.
     pub(super) fn begin_read(&self, sql: &Sql) -> rusqlite::Result<Read<'_>> {
-        // It tells nothing while another connection makes a checkpoint.
-        let Some(Copied { all, done }) = checkpoint(sql, "PRAGMA wal_checkpoint(NOOP)")? else {
+        let Some(Copied { all, done }) = look(sql)? else {
             return Ok(self.readers.enter(self.lacks_room_for_wal()));
         };
         if all <= USUAL_WAL_PAGES.min(LONG_WAL_PAGES) || done == all {
@@ -159,16 +158,33 @@ pub(crate) fn shrink(sql: &Sql) {
     drop(checkpoint(sql, "PRAGMA wal_checkpoint(TRUNCATE)"));
 }
 
-/// Returns whether that was done before `end`.
+/// Returns whether the whole WAL was in the file before `end`.
+///
+/// The pages of a command that commits during a copy are not part of that copy. So while commands go on, only a commit
+/// can copy the last pages, and a copy of this thread would be in its way.
 #[allow(clippy::disallowed_methods, reason = "SQLite does not tell the end of another checkpoint")]
 fn copy_all(sql: &Sql, end: Instant) -> rusqlite::Result<bool> {
-    while copy(sql)?.is_none_or(|Copied { all, done }| done < all) {
-        if Instant::now() >= end {
-            return Ok(false);
+    let mut earlier_pages = None;
+    while Instant::now() < end {
+        if let Some(Copied { all, done }) = look(sql)? {
+            let earlier = earlier_pages.replace(all);
+            let has_started_again = earlier.is_some_and(|earlier| all < earlier);
+            if done == all || has_started_again {
+                return Ok(true);
+            } else if earlier == Some(all) {
+                copy(sql)?;
+                earlier_pages = None;
+                continue;
+            }
         }
         std::thread::sleep(PAUSE);
     }
-    Ok(true)
+    Ok(look(sql)?.is_some_and(|Copied { all, done }| done == all))
+}
+
+/// Returns `None` while another connection makes a checkpoint.
+fn look(sql: &Sql) -> rusqlite::Result<Option<Copied>> {
+    checkpoint(sql, "PRAGMA wal_checkpoint(NOOP)")
 }
 
 /// Copies the pages that no reader holds back. Returns `None` if another connection is doing that.
