@@ -654,8 +654,12 @@ export interface ClientOptions {
   timeoutMs?: number | undefined;
   /** From `outrigger token`. Nodes on other machines need it, and HTTPS. */
   token?: string | undefined;
+  /** In place of `token`: a file that is read again for each request. */
+  tokenFile?: string | undefined;
   /** The certificates to trust, as PEM. With it, an endpoint `host:port` means HTTPS. */
   ca?: string | Uint8Array | undefined;
+  /** In place of `ca`: a file such as `outrigger.pem`. */
+  caFile?: string | undefined;
   /** A client certificate and its key, as PEM, in place of a token. */
   cert?: string | Uint8Array | undefined;
   key?: string | Uint8Array | undefined;
@@ -678,7 +682,10 @@ export interface WatchOptions {
  * const client = new AppClient(['node1:6003', 'node2:6003', 'node3:6003'], { timeoutMs: 10_000 });
  */
 export class AppClient {
-  /** An endpoint is `host:port` or a URL; one text can have several, with commas. */
+  /**
+   * An endpoint is `host:port` or a URL; one text can have several, with commas. The web server of
+   * `outrigger.toml` needs no arguments.
+   */
   constructor(endpoints?: string | readonly string[], options?: ClientOptions);
   /**
    * Rejects with the program's `Refused`, or with `CommandFailed`, `Unavailable`, `Committed` or `Unknown`.
@@ -716,6 +723,44 @@ export class AppClient {
    */
   close(): Promise<void>;
 }
+
+// ---- Web servers ----
+
+/** `Request` and `Response`, if the project has the types of Node.js or of browsers. */
+type WebRequest = typeof globalThis extends { Request: { prototype: infer R } } ? R : unknown;
+type WebResponse = typeof globalThis extends { Response: { prototype: infer R } } ? R : unknown;
+
+export interface WebOptions {
+  /** The commands and queries that browsers may use. */
+  functions: readonly { readonly kind: 'command' | 'query'; readonly name: string }[];
+  /**
+   * Arguments that come from your own check of the request, and never from the browser. If a check
+   * returns `undefined` or `null`, the answer has the status 401.
+   */
+  trusted?: Readonly<Record<string, (request: WebRequest) => unknown>> | undefined;
+}
+
+/**
+ * Returns a handler for paths that end with `call/NAME` or `query/NAME`.
+ * @example
+ * const api = webHandler(client, { functions: [book, guestOf] });
+ */
+export function webHandler(
+  client: AppClient | Sandbox,
+  options: WebOptions,
+): (request: WebRequest) => Promise<WebResponse>;
+
+/**
+ * Serves HTTP, by default at the variables `HOST` and `PORT`. At SIGTERM, it finishes its requests,
+ * and ends its streams of events.
+ * @example
+ * const server = await listen(webHandler(client, { functions: [guestOf] }), { port: 0 });
+ * await server.close();
+ */
+export function listen(
+  handler: (request: WebRequest) => WebResponse | Promise<WebResponse>,
+  options?: { port?: number | undefined; host?: string | undefined },
+): Promise<{ readonly port: number; close(): Promise<void> }>;
 
 // ---- Tests ----
 

@@ -40,6 +40,8 @@ class Payment:
 class SoldOut(Refused):
     """Clients get this class, too."""
 
+    status = 409  # For the web server.
+
 
 @app.command
 def restock(tx: Transaction, item: str, price: Decimal, count: int) -> int:

@@ -9,25 +9,17 @@ from contextlib import aclosing, suppress
 from pathlib import Path
 from typing import Annotated
 
-from fastapi import FastAPI, Header, Request
-from fastapi.responses import FileResponse, JSONResponse
+from fastapi import FastAPI, Header
+from fastapi.responses import FileResponse
 from fastapi.sse import EventSourceResponse
-from shop import Order, SoldOut, Stock, orders, place, stock
+from outrigger.fastapi import add_error_handlers
+from shop import Order, Stock, orders, place, stock
 
-from outrigger import AsyncAppClient, CommandFailed, QueryFailed, Refused, Unavailable, Unknown
+from outrigger import AsyncAppClient, Unknown
 
 api = FastAPI()
+add_error_handlers(api)
 shop = AsyncAppClient(os.environ.get("SHOP_NODES", "127.0.0.1:6003,127.0.0.1:6013,127.0.0.1:6023"))
-
-
-@api.exception_handler(Refused)
-@api.exception_handler(Unknown)
-async def refusal(_: Request, reason: Exception) -> JSONResponse:
-    if isinstance(reason, (CommandFailed, QueryFailed)):  # A bug, which an alert on 5xx must see.
-        return JSONResponse({"detail": "the shop has failed"}, 500)
-    if isinstance(reason, (Unavailable, Unknown)):  # With its key, the request can be repeated.
-        return JSONResponse({"detail": str(reason)}, 503)
-    return JSONResponse({"detail": str(reason)}, 409 if isinstance(reason, SoldOut) else 422)
 
 
 @api.get("/")

@@ -27,7 +27,7 @@ MOST_LINES_OF_CODE = 600
 # From the ground to the top.
 LAYERS = (
     "_base _values _functions _workflows _client _program dbapi _sandbox _orm _dialect sqlalchemy "
-    "alembic _own_state _helper __init__"
+    "alembic fastapi _own_state _helper __init__"
 )
 
 

@@ -263,6 +263,8 @@ long_deploy_restore() { deploy restore; }
 long_deploy_history() { deploy history; }
 long_deploy_kills() { deploy kills; }
 long_deploy_refusals() { deploy refusals; }
+long_deploy_web() { install_caddy && deploy web; }
+long_deploy_web_typescript() { install_caddy && deploy web_typescript; }
 
 long_arm() {
   if is_missing aarch64-linux-gnu-gcc || is_missing qemu-aarch64-static; then

@@ -56,7 +56,9 @@ lint() {
   # The modules of the one-file library have few annotations, and stubs for their users. Those few are checked here.
   "${mypy[@]}" --disable-error-code var-annotated --disable-error-code has-type examples/python/outrigger.py
   MYPYPATH=python:python/tests "${mypy[@]}" --strict --exclude '_own_state/.*\.py$' python/outrigger python/tests/{conftest,support/judge_billing,test_docstrings,test_layout}.py \
-    outrigger/src/nodes/init/python examples/{shop,invoices,seats.py,backfill.py}
+    examples/{shop,invoices,seats.py,backfill.py}
+  # Apart, because the shop has a module `web`, too.
+  MYPYPATH=python "${mypy[@]}" --strict outrigger/src/nodes/init/python
 }
 
 run_tests() { # DIRECTORY PYTEST_ARGUMENTS…

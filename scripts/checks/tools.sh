@@ -84,6 +84,10 @@ install_nginx() {
   if is_missing nginx && unpack_from_debian nginx nginx; then PATH=$PATH:$tools_directory/nginx/usr/sbin; fi
 }
 
+install_caddy() {
+  program_from_conda caddy caddy=2.11.2
+}
+
 install_kubernetes() {
   program_from_conda kube-apiserver kubernetes-server=1.34.3 kubernetes-client=1.34.3 coredns
   if unpack_from_debian cni containernetworking-plugins; then export CNI_PATH=$tools_directory/cni/usr/lib/cni; fi

@@ -11,16 +11,15 @@ import zipfile
 from pathlib import Path
 
 from .hosts import USER, Host, Network
-from .run import REPOSITORY, Run, fail
+from .run import Run, fail
 
 Done = subprocess.CompletedProcess[str]
 
 
-def wheels(run: Run) -> Path:
-    """Returns a directory with msgspec, which is native, for the Python of each version of Debian."""
+def wheels(run: Run, lock: Path) -> Path:
+    """Returns a directory with the libraries of `init`. Some are native, so it has them for the Python of each version of Debian."""
     directory = run.root / "wheels"
     if not directory.exists():
-        lock = REPOSITORY / "outrigger/src/nodes/init/python/requirements.txt"
         pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "download"]
         for python in ("3.11", "3.13"):
             flags = ["--quiet", "--only-binary=:all:", f"--python-version={python}", "--no-deps"]
@@ -34,8 +33,8 @@ class Project:
         self.executable = os.path.abspath(run.given.outrigger)
         self.variables = {"PATH": f"{network.bin}:{os.environ['PATH']}"}
         run.outrigger("init", str(self.directory), *flags)
-        if not flags:
-            shutil.copytree(wheels(run), self.directory / "wheels")
+        if (lock := self.directory / "requirements.txt").exists():
+            shutil.copytree(wheels(run, lock), self.directory / "wheels")
             self.append("outrigger.toml", 'packages = "wheels"\n')
 
     def read(self, path: str) -> str:

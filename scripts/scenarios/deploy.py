@@ -10,6 +10,8 @@ history     old hosts come back after a restore, and so do an old commit and an 
 kills       deployments are killed at drawn moments, and a second run finishes each
 refusals    bad hosts and bad input, each of which must change nothing
 manual      each block of the operator's pages of the manual, from deploy.md to restore.md, on one host. Needs weed
+web         the site of `init --web` in a browser, and under load behind the manual's Caddy. Needs chromium and caddy
+web_typescript  the same for TypeScript
 """
 
 import argparse
@@ -31,6 +33,7 @@ from harness.one_history import one_history
 from harness.project import Project
 from harness.run import Run, begin, count, fail, skip, until
 from harness.units import units
+from harness.web_site import web, web_typescript
 
 
 def first_answer(project: Project, hosts: list[Host], file: str, query: str, broken: str) -> None:
@@ -386,7 +389,7 @@ def manual(run: Run, network: Network) -> None:
 PARTS = {
     it.__name__: it
     for it in (short, units, typescript, changes, restore, history, kills, refusals, manual)
-}
+} | {"web": web, "web_typescript": web_typescript}
 
 
 def main() -> None:

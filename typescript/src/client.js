@@ -1,6 +1,7 @@
 // Repeats a request until its answer is final. A session makes sure that a command is applied once.
 
 const { setTimeout: sleep } = require('./builtins.js').timers;
+const { Credentials, withVariables } = require('./credentials.js');
 const { Endpoint } = require('./endpoint.js');
 const { Committed, Refused, Unavailable, Unknown, objectIn, refusal } = require('./errors.js');
 const { Handle } = require('./handle.js');
@@ -12,12 +13,11 @@ const { Watch } = require('./watch.js');
 /** @typedef {import('./endpoint.js').Reply} Reply */
 
 const CLOSE_MS = 1000;
+const OPTIONS = ['timeoutMs', 'token', 'tokenFile', 'ca', 'caFile', 'cert', 'key'];
 
 class AppClient {
   #endpoints;
   #timeoutMs;
-  /** @type {Record<string, string>} */
-  #headers = {};
   /** Counts up when an endpoint does not answer. */
   #turn = 0;
   /** For new commands. @type {Session | undefined} */
@@ -27,28 +27,20 @@ class AppClient {
   /** @type {Set<Promise<unknown>>} */
   #inProgress = new Set();
 
-  /** @param {string | readonly string[]} endpoints @param {import('../outrigger.js').ClientOptions} options */
-  constructor(endpoints = '127.0.0.1:6003', options = {}) {
-    checkOptions('a client', options, ['timeoutMs', 'token', 'ca', 'cert', 'key']);
-    const { timeoutMs = 30_000, token, ...pems } = options;
+  /** @param {string | readonly string[]} [given] @param {import('../outrigger.js').ClientOptions} [options] */
+  constructor(given, options = {}) {
+    checkOptions('a client', options, OPTIONS);
+    const { endpoints, timeoutMs = 30_000, ...rest } = withVariables(given, options);
     if (!(Number.isFinite(timeoutMs) && timeoutMs > 0 && timeoutMs < 2 ** 31)) {
       throw new RangeError('timeoutMs must be a number above 0, and below 2^31');
     }
     this.#timeoutMs = timeoutMs;
-    if (token !== undefined) {
-      if (typeof token !== 'string' || !/^[!-~]+$/.test(token.trim())) {
-        throw new TypeError('token must be the one line that `outrigger token` prints');
-      }
-      this.#headers.Authorization = `Bearer ${token.trim()}`;
-    }
-    const tls = Object.fromEntries(
-      Object.entries(pems).map(([name, it]) => [name, toPem(name, it)]),
-    );
+    const credentials = new Credentials(rest);
     const texts = [endpoints]
       .flat()
       .flatMap((it) => `${it}`.split(','))
       .map((it) => it.trim());
-    this.#endpoints = texts.filter(Boolean).map((it) => new Endpoint(it, tls));
+    this.#endpoints = texts.filter(Boolean).map((it) => new Endpoint(it, credentials));
     if (!this.#endpoints.length) throw new TypeError('name at least one endpoint, as host:port');
   }
 
@@ -80,7 +72,6 @@ class AppClient {
     const client = {
       endpoints: this.#endpoints,
       turn: this.#turn,
-      headers: this.#headers,
       timeoutMs: this.#timeoutMs,
     };
     return new Watch(client, it, it.writeArgs(args)).values(options.signal);
@@ -93,7 +84,7 @@ class AppClient {
     await Promise.allSettled(this.#inProgress); // These have begun meanwhile, and need it, too.
     if (session?.isUsable) {
       // One attempt is enough: the session also expires.
-      const request = { method: 'DELETE', route: `sessions/${session.id}`, headers: this.#headers };
+      const request = { method: 'DELETE', route: `sessions/${session.id}` };
       await this.#endpoints[this.#turn % this.#endpoints.length].send(request, CLOSE_MS, false);
     }
     for (const it of this.#endpoints) it.close();
@@ -166,7 +157,6 @@ class AppClient {
    * @returns {Promise<Reply>}
    */
   async #send(request, deadline) {
-    const signed = { ...request, headers: { ...this.#headers, ...request.headers } };
     const limitMs = Math.ceil(this.#timeoutMs / 4); // So that a silent node does not use it all.
     /** The attempt that may have had an effect. @type {Reply | undefined} */
     let doubt;
@@ -174,7 +164,7 @@ class AppClient {
     for (let attempt = 0; ; attempt++) {
       const turn = this.#turn;
       const endpoint = this.#endpoints[turn % this.#endpoints.length];
-      const reply = await endpoint.send(signed, limitMs, attempt > 0);
+      const reply = await endpoint.send(request, limitMs, attempt > 0);
       // These hold for earlier attempts, too.
       if (reply.outcome === 'applied' || [204, 413, 422].includes(reply.status ?? 0)) return reply;
       // The node cannot know that this was the first attempt to reach the session.
@@ -199,15 +189,6 @@ function resultOf(it, { outcome, text, isFinal }) {
   if (outcome === 'refused')
     throw isFinal ? refusal(text, it.program.refusals) : new Unavailable(text);
   throw new (outcome === 'committed' ? Committed : Unknown)(text);
-}
-
-/** @param {string} name @param {string | Uint8Array | undefined} value */
-function toPem(name, value) {
-  const text = typeof value === 'object' ? Buffer.from(value).toString() : value;
-  if (text === undefined || `${text}`.includes('-----BEGIN ')) return text;
-  throw new TypeError(
-    `${name} must be the content of a PEM file, not its path: use readFileSync()`,
-  );
 }
 
 module.exports = { AppClient };

@@ -28,13 +28,16 @@ const NOT_FORWARDED = [401, 407, 413, 429];
 
 class Endpoint {
   #url;
+  #credentials;
   #mayBeProxy;
   #agents;
   /** A watch keeps its connection, so it must not count for the limit of the other agents. */
   #streamAgent;
 
-  /** @param {string} text @param {import('node:https').AgentOptions} tls */
-  constructor(text, tls) {
+  /** @param {string} text @param {import('./credentials.js').Credentials} credentials */
+  constructor(text, credentials) {
+    const { tls } = credentials;
+    this.#credentials = credentials;
     const hasTls = Boolean(tls.ca || tls.cert);
     this.#mayBeProxy = text.includes('://');
     this.#url = parseUrl(this.#mayBeProxy ? text : `${hasTls ? 'https' : 'http'}://${text}`);
@@ -63,11 +66,11 @@ class Endpoint {
     const agent = isRetry ? this.#agents.fresh : this.#agents.kept;
     const request = (url.protocol === 'https:' ? https : http).request(url, {
       method,
-      headers,
+      headers: { ...this.#credentials.headers(), ...headers },
       agent: stream ? this.#streamAgent : agent,
       signal: stream?.signal,
     });
-    /** @type {NodeJS.Timeout[]} */
+    /** @type {any[]} */
     const timers = [];
     /** @type {Promise<Reply>} */
     const reply = new Promise((resolve) => {
@@ -101,6 +104,7 @@ class Endpoint {
         const type = status === 200 && response.headers['content-type']?.split(';')[0].trim();
         if (stream && type === 'text/event-stream') {
           timers.forEach(clearTimeout);
+          /** @type {any} */
           const silence = setTimeout(fail, stream.silenceMs, { message: 'no heartbeat' });
           timers.push(silence);
           response.on('end', () => fail({ message: 'the stream has ended' }));
@@ -143,6 +147,7 @@ class Endpoint {
       return { status, isFinal, outcome: 'committed', text: 'the result is no longer kept' };
     const { outcome, detail, index, error: kind, attributes } = objectIn(text);
     if (['refused', 'committed', 'unknown'].includes(outcome)) {
+      if (status === 401 && this.#credentials.isRenewed) return { status, outcome, text: detail };
       if (status === 424 && index) return { status, isFinal, outcome: 'committed', text: detail };
       // With these, `unknown` only means an earlier attempt. But a proxy can have made one.
       const isRefused = [408, 421, 503].includes(status) && !this.#mayBeProxy;

@@ -21,8 +21,10 @@ const {
   WorkflowExists,
 } = require('./errors.js');
 const { isMain } = require('./files.js');
+const { listen } = require('./listen.js');
 const { Sandbox } = require('./sandbox.js');
 const { fromJson, toDate } = require('./values.js');
+const { webHandler } = require('./web.js');
 
 // `import` finds the names only in this form.
 module.exports = {
@@ -49,7 +51,9 @@ module.exports = {
   WorkflowExists,
   fromJson,
   isMain,
+  listen,
   toDate,
+  webHandler,
 };
 
 // The compiler checks here that the code has what the declarations promise.

@@ -8,7 +8,7 @@ const { parse } = require('./json.js');
 /**
  * @typedef {import('./endpoint.js').Endpoint} Endpoint
  * @typedef {import('./endpoint.js').Reply} Reply
- * @typedef {{ endpoints: Endpoint[], turn: number, headers: Record<string, string>, timeoutMs: number }} Client
+ * @typedef {{ endpoints: Endpoint[], turn: number, timeoutMs: number }} Client
  */
 
 const LIMITS = {
@@ -90,7 +90,7 @@ class Watch {
   /** @param {Endpoint} endpoint @param {AbortSignal} signal */
   async #connect(endpoint, signal) {
     /** @type {Record<string, string>} */
-    const headers = { ...this.#client.headers, Accept: 'text/event-stream' };
+    const headers = { Accept: 'text/event-stream' };
     if (this.#index !== undefined) headers['Last-Event-ID'] = `${this.#index}`;
     const events = new Events();
     /** @param {Uint8Array} bytes */

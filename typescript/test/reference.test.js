@@ -20,10 +20,10 @@ const TYPES = read('outrigger.d.ts');
 /** A declaration has no place for a default, so each default is read from the text that has it. */
 const DEFAULTS = {
   atOnce: ['outrigger.d.ts', /at the same time: .* by default (\d+)/],
-  endpoints: ['src/client.js', /constructor\(endpoints = ('.*?')/],
+  endpoints: ['src/credentials.js', /OUTRIGGER_APP_ENDPOINTS \|\| ('.*?')/],
   keep: ['outrigger.d.ts', /`keep`, by default (\w+ \w+)/],
   now: ['src/sandbox.js', /options\.now \?\? (new Date\(.*?\))/],
-  timeoutMs: ['src/client.js', /\{ timeoutMs = (\w+)/],
+  timeoutMs: ['src/client.js', /, timeoutMs = (\w+)/],
   times: ['outrigger.d.ts', /('\w+') is the default/],
   zone: ['outrigger.d.ts', /The default zone is (\w+)/],
 };
@@ -148,7 +148,7 @@ function examples(types) {
 
 const GIVEN = `
 import { App, AppClient, ConstraintFailed, GivenUp, Refused, Sandbox } from 'outrigger';
-import { fromJson, isMain, toDate } from 'outrigger';
+import { fromJson, isMain, listen, toDate, webHandler } from 'outrigger';
 import type { Attempt, Flow, Reader, Steps, Transaction } from 'outrigger';
 declare const payments: { charge(seat: number, _: { idempotencyKey: string }): Promise<string> };
 declare const assert: {

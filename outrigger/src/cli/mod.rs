@@ -162,6 +162,9 @@ enum Verb {
         #[arg(allow_hyphen_values = true)]
         encoded: Option<String>,
     },
+    /// Keep the web server running on a host of `outrigger deploy`
+    #[command(hide = true)]
+    KeepWeb,
     /// Supervise the cluster in a directory. `outrigger dev` does this
     #[command(hide = true)]
     Supervise { directory: PathBuf },
@@ -175,6 +178,7 @@ impl Verb {
             Self::Dev(_)
                 | Self::Node(_)
                 | Self::DeployHost { .. }
+                | Self::KeepWeb
                 | Self::Supervise { .. }
                 | Self::Kill(_)
                 | Self::Stop(_)
@@ -278,12 +282,13 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
     }
     match verb {
         Verb::Init(project) => init::run(&project),
-        Verb::Dev(dev) => dev::run(&dev),
+        Verb::Dev(dev) => dev::run(dev),
         Verb::Deploy(given) => deploy::run(given),
         Verb::DeployHost { encoded } => deploy::run_on_host(encoded.as_deref()),
+        Verb::KeepWeb => deploy::keep_web(),
         // It parses the arguments again, together with its file.
         Verb::Node(_) => {
-            deploy::watch_interpreter()?;
+            deploy::watch_host()?;
             node::run(&arguments[1..], variables::warnings(definition))
         }
         Verb::Kill(target) => commands::kill(&target),

@@ -246,6 +246,7 @@ impl Deployment<'_> {
                 node_settings,
                 needed_bytes,
                 address: host.address,
+                web_port: release.web.as_ref().filter(|_| !host.leaves).map(|web| web.port),
             })
         };
         each(self.hosts.iter_mut().filter(|it| it.needs_release(has_other_release)), check)

@@ -10,6 +10,7 @@ use protocol::machine::versions::Version;
 use raft_client::{MemberStatus, NodeStatus};
 use serde::{Deserialize, Serialize};
 
+use crate::supervisor::web::Condition;
 use crate::upgrade::deployed::Strictness;
 
 /// An answer begins with this. Any other line is progress, or the noise of a login script.
@@ -25,7 +26,13 @@ pub(super) enum Request {
     /// Returns [`Facts`].
     Look,
     /// Refuses unless the host can run the program, and a node with these settings.
-    Check { runtime: Runtime, node_settings: String, needed_bytes: u64, address: IpAddr },
+    Check {
+        runtime: Runtime,
+        node_settings: String,
+        needed_bytes: u64,
+        address: IpAddr,
+        web_port: Option<u16>,
+    },
     /// Writes, reads and deletes a file there, as a node would. Returns the ids of the clusters that have an archive there.
     TryBucket(BucketAccess),
     /// Returns their [`Folders`](crate::backups::succession::Folders), which costs further requests.
@@ -48,7 +55,7 @@ pub(super) enum Request {
     Seal,
     /// Installs the libraries of a release.
     Install { release: String, libraries: Libraries, packages: Option<String> },
-    /// Installs Outrigger, and these files in their order.
+    /// Installs Outrigger, and these files in their order. Starts the service of the web server, if they have one.
     Write(Vec<(String, String)>),
     /// Stops a node that belongs to no cluster, and moves its directory away, because a restore needs an empty one.
     SetAside,
@@ -62,6 +69,12 @@ pub(super) enum Request {
     Try { release: String, strictness: Strictness },
     /// Offers a release. Returns whether the cluster runs it; unless it `waits`, other hosts may still lack it.
     Switch { release: String, version: Version, waits: bool },
+    /// Refuses if the web server of a release does not start.
+    TryWeb { release: String },
+    /// Keeps the host from starting the web server of this release, until `AwaitWeb` or the end of the connection.
+    HoldWeb { release: String },
+    /// Waits for the web server of this release, or else of the node's version. Returns why it does not work.
+    AwaitWeb { release: Option<String> },
     /// Returns the [numbers](protocol::internal::functions::Functions) of this node.
     Functions,
     /// Runs a command of `outrigger` for the cluster of this host, and returns its output.
@@ -106,6 +119,17 @@ pub(super) struct Facts {
     pub(super) kept: Vec<String>,
     pub(super) libraries: Vec<String>,
     pub(super) node: Option<Running>,
+    pub(super) web: Option<WebState>,
+}
+
+/// What the service of the web server says.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct WebState {
+    /// The checksum of the server's release, variables and endpoints. `None` if no server should run.
+    pub(super) sum: Option<String>,
+    pub(super) port: Option<u16>,
+    pub(super) condition: Condition,
+    pub(super) token_problem: Option<String>,
 }
 
 /// What a node says.

@@ -11,6 +11,7 @@
 //! | [`ssh`], [`messages`], [`hosts`] | the connections |
 //! | [`checks`], [`earlier`], [`archive`], [`plan`] | what refuses a deployment; its steps in words |
 //! | [`steps`], [`switch`], [`verdict`] | the changes of hosts and members; of the version; whether that works |
+//! | [`web`] | the web servers during these changes |
 //! | [`agent`] | what runs on a host |
 //! | [`remote`] | the flag `--remote` of other commands |
 
@@ -33,6 +34,7 @@ mod ssh;
 mod steps;
 mod switch;
 mod verdict;
+mod web;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -46,7 +48,7 @@ use protocol::internal::lineage::Commit;
 use ring::digest::{Context, SHA256};
 use tokio::sync::oneshot;
 
-pub(crate) use self::agent::watch_interpreter;
+pub(crate) use self::agent::{keep_web, watch_host};
 use self::hosts::Host;
 use self::release::Release;
 use self::secrets::{Keys, Secrets};
@@ -87,7 +89,7 @@ pub(crate) struct Deploy {
     /// Replace the cluster key. The tokens of clients go on for this time, such as 24h or 0s
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, conflicts_with_all = ["remove", "skip", "restore"])]
     new_key: Option<Duration>,
-    /// Switch although the dry run of the program objects; the log says who did it. Also forget what an earlier watch has found
+    /// Switch although the dry run of the program objects; the log says who did it. Also forget what an earlier watch has found, and do not try the web server first
     #[arg(long)]
     force: bool,
     /// Let the dry run object to each answer, row, timer, effect, workflow or schedule that differs, as the setting strict does
@@ -239,6 +241,9 @@ impl Deployment<'_> {
             say(&format!(
                 "A restored cluster holds its effects. See `outrigger effects after-restore {remote}`, and then run `outrigger effects resume {remote}`."
             ));
+        }
+        if let Some(addresses) = self.web_addresses() {
+            say(&format!("The web server answers at {addresses}"));
         }
         let Some(node) = hosts::newest(&self.hosts) else { return };
         let (version, voters) =

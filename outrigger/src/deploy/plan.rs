@@ -61,8 +61,8 @@ impl Deployment<'_> {
                 changes.iter().map(|(change, hosts)| format!("{change}: {}", hosts.join(", "))),
             );
             if self.has_other_release() {
-                let (name, files) =
-                    (project.release.name(), project.release.files.tree.files.len() - 1);
+                let name = project.release.name();
+                let files = project.release.files.count();
                 let time = humantime::format_duration(project.settings.watch()?);
                 steps.push(format!(
                     "try the release {name} ({files} files), switch to it, and watch it for {time}"
@@ -81,6 +81,7 @@ impl Deployment<'_> {
         let founder = self.founding.as_ref().map(|(at, _)| &self.hosts[*at].name);
         let joins = |it: &Host| !it.has_cluster() && !it.leaves && Some(&it.name) != founder;
         steps.extend(self.on(joins).map(|hosts| format!("add {hosts} to the cluster")));
+        steps.extend(self.web_steps());
         steps.extend(
             self.given
                 .leaving()
@@ -88,6 +89,25 @@ impl Deployment<'_> {
                 .map(|it| format!("remove {}, and keep its data", it.name())),
         );
         Ok(steps)
+    }
+
+    fn web_steps(&self) -> Vec<String> {
+        let serves = |host: &Host| {
+            !host.leaves && host.facts.web.as_ref().is_some_and(|it| it.sum.is_some())
+        };
+        let Some(web) = &self.project.release.web else {
+            return Vec::from_iter(
+                self.on(serves).map(|hosts| format!("stop the web server on {hosts}")),
+            );
+        };
+
+        let started = self.on(|host| !host.leaves && !serves(host));
+        let started =
+            started.map(|hosts| format!("start the web server on port {} of {hosts}", web.port));
+        let replaced = self.on(serves).filter(|_| self.has_other_release());
+        let replaced =
+            replaced.map(|hosts| format!("replace the web server, one host at a time: {hosts}"));
+        started.into_iter().chain(replaced).collect()
     }
 
     /// Returns what the user should know before the steps begin.

@@ -17,8 +17,9 @@ use protocol::text_file;
 use super::messages::{Entry, Libraries, Runtime, Tree};
 use super::secrets::CLUSTER_KEY;
 use super::settings::Settings;
-use super::setup::{LIBRARIES, SCRIPT};
+use super::setup::{LIBRARIES, SCRIPT, WEB};
 use super::sum_of;
+use crate::supervisor::web::Web;
 
 /// Each path of the package for Python, with its text.
 pub(super) const PYTHON_PACKAGE: &[(&str, &str)] =
@@ -37,12 +38,14 @@ const MAX_FILE_BYTES: u64 = 256 << 20;
 pub(super) struct Files {
     pub(super) tree: Tree,
     directory: PathBuf,
-    script: String,
+    /// The files that `deploy` has added, by their names.
+    added: BTreeMap<&'static str, String>,
 }
 
 pub(super) struct Release {
     pub(super) files: Files,
     pub(super) libraries: Libraries,
+    pub(super) web: Option<Web>,
 }
 
 impl Files {
@@ -87,10 +90,20 @@ impl Files {
     }
 
     pub(super) fn read(&self, path: &str) -> Result<Vec<u8>> {
-        if path == SCRIPT {
-            return Ok(self.script.clone().into_bytes());
+        if let Some(text) = self.added.get(path) {
+            return Ok(text.clone().into_bytes());
         }
         fs::read(self.directory.join(path)).map_err(|error| anyhow!("cannot read {path}: {error}"))
+    }
+
+    fn add(&mut self, name: &'static str, text: String) {
+        self.tree.files.insert(name.to_owned(), entry(text.as_bytes(), false));
+        self.added.insert(name, text);
+    }
+
+    /// The number of files that are the project's own.
+    pub(super) fn count(&self) -> usize {
+        self.tree.files.len() - self.added.len()
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -120,10 +133,12 @@ fn has_keys(content: &[u8]) -> bool {
 impl Release {
     pub(super) fn of(settings: &Settings) -> Result<Self> {
         let mut files = Files::of(settings.directory(), walk(settings))?;
-        ensure!(
-            !files.tree.files.contains_key(SCRIPT),
-            "rename {SCRIPT}: `deploy` needs that name"
-        );
+        for name in [SCRIPT, WEB] {
+            ensure!(
+                !files.tree.files.contains_key(name),
+                "rename {name}: `deploy` needs that name"
+            );
+        }
         let libraries = libraries(settings, &files)?;
         let is_code = |word: &&String| {
             let kind = Path::new(word).extension().unwrap_or_default();
@@ -139,15 +154,23 @@ impl Release {
         }
         let quoted = |word: &String| format!("'{}'", word.replace('\'', r"'\''"));
         let command: Vec<_> = settings.program.iter().map(quoted).collect();
-        files.tree.name = sum_of([&files.tree.name, &libraries.name].into_iter().chain(&command));
-        files.script = format!(
+        let web = settings.web()?;
+        let web_text = web.as_ref().map(serde_json::to_string).transpose()?;
+        let parts =
+            [&files.tree.name, &libraries.name].into_iter().chain(&command).chain(&web_text);
+        files.tree.name = sum_of(parts);
+
+        let script = format!(
             "# release {} libraries {}\ncd -P -- \"${{0%/*}}\" && PATH={LIBRARIES}/{1}/bin:$PATH exec {}\n",
             files.tree.name,
             libraries.name,
             command.join(" ")
         );
-        files.tree.files.insert(SCRIPT.to_owned(), entry(files.script.as_bytes(), false));
-        Ok(Self { files, libraries })
+        files.add(SCRIPT, script);
+        if let Some(text) = web_text {
+            files.add(WEB, text);
+        }
+        Ok(Self { files, libraries, web })
     }
 
     pub(super) fn name(&self) -> &String {
@@ -304,10 +327,21 @@ mod tests {
     fn data_file_makes_another_script_and_only_the_lock_other_libraries() {
         let [first, data, lock] = [&[][..], &[("prices.csv", "1")], &[(REQUIREMENTS, "a==1")]]
             .map(|files| release(files).unwrap());
-        assert!(first.files.script.ends_with("exec 'python3' 'it'\\''s $A.py'\n"));
-        assert_ne!(first.files.script, data.files.script);
+        assert!(first.files.added[SCRIPT].ends_with("exec 'python3' 'it'\\''s $A.py'\n"));
+        assert_ne!(first.files.added[SCRIPT], data.files.added[SCRIPT]);
         assert_eq!(first.libraries.name, data.libraries.name);
         assert_ne!(first.libraries.name, lock.libraries.name);
+    }
+
+    #[test]
+    fn each_setting_of_the_web_server_makes_another_release() {
+        let names =
+            ["", "web = ['a']", "web = ['b']", "web = ['b']\nweb_port = 8001"].map(|more| {
+                let release = release(&[("outrigger.toml", &format!("{SETTINGS}{more}"))]).unwrap();
+                assert_eq!(release.files.tree.files.contains_key(WEB), !more.is_empty());
+                release.name().clone()
+            });
+        assert_eq!(std::collections::BTreeSet::from(names).len(), 4);
     }
 
     #[test]

@@ -215,7 +215,7 @@ pub(super) fn serve(encoded: &str) -> Result<ExitCode> {
     if arguments.first().is_some_and(|it| it == "logs") {
         command = Command::new("journalctl");
         command
-            .args(["--unit=outrigger", "--no-pager", "--all"])
+            .args(["--unit=outrigger", "--unit=outrigger-web", "--no-pager", "--all"])
             .args(Logs::parse_from(arguments).for_journal());
     } else {
         command.arg0("outrigger").args(["--data", DATA]).args(arguments).env("SUDO_USER", user);

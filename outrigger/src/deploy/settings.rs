@@ -1,4 +1,4 @@
-//! `outrigger.toml`: the program, the hosts, the file of secrets and the archive.
+//! `outrigger.toml`: the program, its web server, the hosts, the file of secrets and the archive.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -12,6 +12,7 @@ use serde::Deserialize;
 
 use crate::base::error::usage;
 use crate::base::files;
+use crate::supervisor::web::Web;
 
 pub(super) const FILE: &str = "outrigger.toml";
 const MAX_BYTES: u64 = 1 << 20;
@@ -27,6 +28,9 @@ pub(super) struct Settings {
     #[serde(skip)]
     pub(super) file: PathBuf,
     pub(super) program: Vec<String>,
+    web: Option<Vec<String>>,
+    web_port: Option<u16>,
+    web_health: Option<String>,
     pub(super) hosts: Vec<Listed>,
     #[serde(default = "default_secrets")]
     secrets: PathBuf,
@@ -133,6 +137,7 @@ impl Settings {
         let is_id = |id: &String| id.len() == 32 && id.bytes().all(|it| it.is_ascii_hexdigit());
         ensure!(it.cluster.iter().all(is_id), "cluster must have 32 hexadecimal digits");
         it.watch()?;
+        it.web()?;
         Ok(it)
     }
 
@@ -170,6 +175,10 @@ impl Settings {
     pub(super) fn watch(&self) -> Result<Duration> {
         let time = self.watch.as_deref().map(humantime::parse_duration).transpose();
         Ok(time.ok().context(r#"watch must be a time, such as "30s""#)?.unwrap_or(DEFAULT_WATCH))
+    }
+
+    pub(super) fn web(&self) -> Result<Option<Web>> {
+        Web::of(self.web.as_deref(), self.web_port, self.web_health.as_deref())
     }
 
     /// Writes the id into the file, and keeps all else.
@@ -213,6 +222,11 @@ mod tests {
             ("hosts = ['a']\narchive = '/backups'", "s3://"),
             ("hosts = ['a']\nsecrets = ''", "must name a file"),
             ("hosts = ['a']\nwatch = 'long'", "must be a time"),
+            ("hosts = ['a']\nweb = []", "one text for each word"),
+            ("hosts = ['a']\nweb = ['node web.ts']", "one text for each word"),
+            ("hosts = ['a']\nweb = ['w']\nweb_port = 443", "Let a proxy listen"),
+            ("hosts = ['a']\nweb = ['w']\nweb_port = 6003", "none of the node's ports"),
+            ("hosts = ['a']\nweb = ['w']\nweb_health = '/a b'", "the path of a URL"),
             ("hosts = ['a']\n[node]\nbind = '::'", "[node] has bind"),
         ] {
             let error = Settings::parse(&format!("{START}{rest}"), Path::new(FILE)).unwrap_err();

@@ -1,7 +1,7 @@
 //! The files of a host: the setup of `docs/operate/by-hand.md`.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use anyhow::Result;
 use toml::Table;
@@ -11,6 +11,7 @@ use super::messages::Facts;
 use super::secrets::Keys;
 use super::{Project, sum_of};
 
+pub(super) const HTTP_PORT: u16 = 6003;
 pub(super) const EXECUTABLE: &str = "/usr/bin/outrigger";
 pub(super) const DATA: &str = "/var/lib/outrigger";
 pub(super) const AGENTS: &str = "/opt/outrigger/bin";
@@ -20,6 +21,8 @@ pub(super) const LIBRARIES: &str = "/opt/outrigger/libraries";
 pub(super) const CURRENT: &str = "/opt/outrigger/current";
 /// In each release. It is the command of the nodes.
 pub(super) const SCRIPT: &str = "outrigger-run.sh";
+/// In each release that has a web server: its settings.
+pub(super) const WEB: &str = "outrigger-web.json";
 /// It may read the files in this directory.
 pub(super) const GROUP: (&str, &str) = ("outrigger-secrets", "/etc/outrigger");
 
@@ -38,7 +41,14 @@ pub(super) const CREDENTIALS: &str = "/etc/outrigger/credentials";
 const UNIT: &str = "/etc/systemd/system/outrigger.service";
 const DROP_IN: &str = "/etc/systemd/system/outrigger.service.d/secrets.conf";
 const FLAGS: &str = "/etc/default/outrigger";
-pub(super) const ALL: [&str; 12] = [
+pub(super) const WEB_UNIT: &str = "/etc/systemd/system/outrigger-web.service";
+/// What the clients in the web server need. Neither is a secret.
+pub(super) const WEB_ENDPOINTS: &str = "/opt/outrigger/web/endpoints";
+pub(super) const WEB_AUTHORITY: &str = "/opt/outrigger/web/authority.pem";
+pub(super) const ALL: [&str; 15] = [
+    WEB_UNIT,
+    WEB_ENDPOINTS,
+    WEB_AUTHORITY,
     EARLIER_SECRETS,
     UNWATCHED,
     NODE,
@@ -145,6 +155,12 @@ impl Setup {
             files.push((CREDENTIALS, secrets.credentials()?));
         }
         files.extend(read_at_start);
+        if project.release.web.is_some() || facts.files.contains_key(WEB_UNIT) {
+            let authority = keys.authority.for_clients(facts.file(WEB_AUTHORITY), now_s)?;
+            files.push((WEB_AUTHORITY, authority));
+            files.push((WEB_ENDPOINTS, endpoints(place)));
+            files.push((WEB_UNIT, include_str!("web.service").to_owned()));
+        }
         let flags = format!("OUTRIGGER_NODE_FLAGS=\"--config {NODE}\"\n{STAMP_VARIABLE}={stamp}\n");
         files.push((FLAGS, format!("{HEADING}{flags}")));
         Ok(Self {
@@ -156,6 +172,13 @@ impl Setup {
     pub(super) fn file(&self, path: &str) -> &str {
         self.files.iter().find(|(own, _)| own == path).map_or("", |(_, text)| text)
     }
+}
+
+/// Returns the nodes for the web server of this host. Its own node comes first.
+fn endpoints(place: &Place<'_>) -> String {
+    let addresses = std::iter::once(&place.address).chain(&place.others);
+    let url = |address: &IpAddr| format!("https://{}", SocketAddr::new(*address, HTTP_PORT));
+    addresses.map(url).collect::<Vec<_>>().join(",")
 }
 
 /// Adds the settings that a running node no longer needs.

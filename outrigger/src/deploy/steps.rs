@@ -8,7 +8,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use protocol::keys::ClusterKeys;
 use protocol::machine::versions::Version;
 
@@ -88,8 +88,8 @@ impl Deployment<'_> {
             host.tell(&Request::Await)?;
             host.tell(&Request::Tidy)?;
             host.look()
-        })
-        .map(drop)
+        })?;
+        self.check_web()
     }
 
     fn save_keys(&self) -> Result<()> {
@@ -182,6 +182,7 @@ impl Deployment<'_> {
     /// Gives the members their files, and restarts those that need it.
     fn update_members(&mut self, setups: &BTreeMap<String, Setup>) -> Result<()> {
         let cluster = self.cluster_with_leader()?;
+        let switches = self.has_other_release();
         let mut order: Vec<_> = (0..self.hosts.len())
             .filter(|at| self.hosts[*at].has_cluster() && !self.hosts[*at].leaves)
             .collect();
@@ -210,6 +211,15 @@ impl Deployment<'_> {
                         anyhow!("{error}\nNo further node was restarted. Correct the cause, and deploy again.")
                     })?;
                 }
+            }
+
+            // It has started again if its variables, its endpoints or Outrigger have changed. New code may repair it.
+            if host.has_working_web()
+                && let Some(problem) = host.await_web(None)?.filter(|_| !switches)
+            {
+                bail!(
+                    "{problem}\nNo further host was changed. Correct the cause, and deploy again."
+                );
             }
         }
         self.await_members()

@@ -117,10 +117,11 @@ impl Deployment<'_> {
             }
             self.switch(present.as_ref())?;
         }
-        self.watch(
-            &before.numbers,
-            before.old.clone().filter(|(_, release)| *release != before.release),
-        )?;
+
+        let old = before.old.filter(|(_, release)| *release != before.release);
+        let of_web = self.replace_web()?;
+        self.act_on(&of_web, old.clone())?;
+        self.watch(&before.numbers, old)?;
         self.note(None)
     }
 
@@ -134,11 +135,21 @@ impl Deployment<'_> {
         let release = self.project.release.name().clone();
         let rank =
             |it: &&mut Host| (it.facts.node.as_ref().is_some_and(|it| it.works), !it.leads());
-        let host = self.running().max_by_key(rank).context("no node answers")?;
+        let tries_web = self.project.release.web.is_some() && !self.given.force;
+        // A host that leaves gets no web server.
+        let host = self
+            .running()
+            .max_by_key(|it| (!(tries_web && it.leaves), rank(it)))
+            .context("no node answers")?;
         say(&format!("Trying the release {release} on {}", host.name));
+        if tries_web && !host.leaves {
+            host.tell(&Request::TryWeb { release: release.clone() })?;
+        }
+
         let tried = host.ask(&Request::Try { release: release.clone(), strictness });
         let switched = tried.and_then(|new: Version| {
             self.note_commit(Some(new));
+            self.hold_web()?;
             self.offer(&(new, release))?;
             say(&format!("The cluster runs version {new}"));
             Ok(())
@@ -184,7 +195,9 @@ impl Deployment<'_> {
         }
 
         say(&format!("Watching the functions for {}", humantime::format_duration(limit)));
-        let verdict = self.wait_for_verdict(before, start, limit, old.is_some())?;
+        let web_ends = self.web_ends()?;
+        let mut verdict = self.wait_for_verdict(before, start, limit, old.is_some())?;
+        verdict.failing.extend(self.web_failures(&web_ends)?);
         verdict.notes.iter().for_each(|note| say(note));
         self.act_on(&verdict, old)
     }
@@ -220,7 +233,7 @@ impl Deployment<'_> {
         }
     }
 
-    /// Fails if a function has begun to fail. The error says which version runs, and what the user can do.
+    /// Fails if a function or a web server has begun to fail. The error says which version runs, and what the user can do.
     fn act_on(&mut self, verdict: &Verdict, old: Option<Deployed>) -> Result<()> {
         let Some(first) = verdict.failing.first() else { return Ok(()) };
         let lines: Vec<_> = verdict.failing.iter().map(|failing| &*failing.sentence).collect();

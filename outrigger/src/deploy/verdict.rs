@@ -29,7 +29,7 @@ pub(super) struct Moments<'a> {
 
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
-    /// The functions that have begun to fail. With any of them, the deployment fails.
+    /// The functions and web servers that have begun to fail. With any of them, the deployment fails.
     pub(super) failing: Vec<Failing>,
     /// Whether `deploy` asks for a rollback. The cluster refuses that if a migration has run.
     pub(super) must_go_back: bool,

@@ -9,6 +9,7 @@
 //! has returned.
 
 mod output;
+mod site;
 mod versions;
 
 use std::fs::{self, File};
@@ -28,6 +29,7 @@ use raft_client::Client;
 use tokio::time::sleep;
 
 use self::output::Output;
+use self::site::Site;
 use self::versions::{FirstSwitch, upgrade_when_saved};
 use crate::backups::scratch::source_of_load;
 use crate::base::error::{CommandError, keeps_running};
@@ -86,13 +88,18 @@ impl Dev {
     }
 }
 
-pub(crate) fn run(dev: &Dev) -> Result<ExitCode> {
+pub(crate) fn run(mut dev: Dev) -> Result<ExitCode> {
+    let site = dev.web.map(Site::open).transpose()?;
+    if let Some(site) = site.as_ref().filter(|_| dev.programs.title().is_none()) {
+        dev.programs.program.clone_from(&site.program);
+    }
+
     // Before any directory is created, or any setting is replaced.
     dev.programs.check()?;
     check_load(dev.load.as_deref())?;
     runtime()?.block_on(async {
         let mut stops = StopSignals::listen()?;
-        let mut cluster = Cluster::open(dev)?;
+        let mut cluster = Cluster::open(&dev)?;
         let temporary = cluster.is_temporary.then(|| cluster.directory.clone());
         let started =
             dev.unpack_load(&mut cluster).and_then(|()| Foreground::start(cluster, dev.detach));
@@ -100,8 +107,12 @@ pub(crate) fn run(dev: &Dev) -> Result<ExitCode> {
             // Nothing uses the directory yet.
             drop(temporary.map(fs::remove_dir_all));
         })?;
+        ensure!(
+            foreground.is_owner || site.is_none(),
+            "the cluster is running already, and --web starts its own. Stop it first"
+        );
         let outcome = tokio::select! {
-            outcome = foreground.work(Duration::from_secs(dev.wait_s)) => outcome,
+            outcome = foreground.work(Duration::from_secs(dev.wait_s), site) => outcome,
             () = stops.recv() => Err(CommandError::Interrupted.into()),
         };
         let Err(error) = outcome else { return Ok(ExitCode::SUCCESS) };
@@ -180,7 +191,7 @@ impl Foreground {
         }
     }
 
-    async fn work(&mut self, limit: Duration) -> Result<()> {
+    async fn work(&mut self, limit: Duration, site: Option<Site>) -> Result<()> {
         let ready = self.wait_until_ready(limit).await;
         // Before the greeting, because the user's first call can follow it at once.
         let has_tables = self.has_tables();
@@ -198,6 +209,7 @@ impl Foreground {
             return Ok(());
         }
         print(&start);
+        let _serving = site.map(|site| site.serve(self.http_endpoints())).transpose()?;
         let found = self.found.clone();
         tokio::select! {
             outcome = self.show_logs() => outcome,
@@ -246,6 +258,14 @@ impl Foreground {
             let client = Client::new(self.found.description.client_options());
             drop(client.query(SIZE_QUERY.into()).await);
         }
+    }
+
+    fn http_endpoints(&self) -> String {
+        let Cluster { nodes, port_base, .. } = &self.cluster;
+        let port = |node| Cluster::port_base_of(*port_base, node) + HTTP_OFFSET;
+        let endpoints: Vec<_> =
+            (1..=*nodes).map(|node| format!("127.0.0.1:{}", port(node))).collect();
+        endpoints.join(",")
     }
 
     fn has_tables(&self) -> bool {

@@ -34,6 +34,10 @@ pub(crate) struct Dev {
     /// Return when the cluster is ready. `outrigger stop` stops it
     #[arg(long)]
     pub(crate) detach: bool,
+    /// Run the program and the web server of outrigger.toml. The server starts again when you save a file [default: its `web_port`]
+    #[arg(long, value_name = "PORT", require_equals = true, conflicts_with = "detach")]
+    #[allow(clippy::option_option, reason = "for clap, a flag whose value can be left out")]
+    pub(crate) web: Option<Option<u16>>,
     /// Longest time to wait until the cluster is ready, in seconds. It begins again while a program
     /// restores a snapshot or catches up
     #[arg(long, value_name = "S", default_value_t = 60)]

@@ -49,6 +49,25 @@ const TYPESCRIPT: [Template; 9] = [
     (".gitignore", include_str!("init/typescript/gitignore")),
 ];
 
+/// With `--web`. They take the place of the files with the same names.
+const PYTHON_SITE: [Template; 5] = [
+    ("web.py", include_str!("init/python/web.py")),
+    ("test_web.py", include_str!("init/python/test_web.py")),
+    PAGE,
+    ("requirements.in", include_str!("init/python/web-requirements.in")),
+    ("requirements.txt", include_str!("init/python/web-requirements.txt")),
+];
+const TYPESCRIPT_SITE: [Template; 4] = [
+    ("web.ts", include_str!("init/typescript/web.ts")),
+    ("web.test.js", include_str!("init/typescript/web.test.js")),
+    PAGE,
+    ("node.d.ts", include_str!("init/typescript/node.d.ts")),
+];
+const PAGE: Template = ("index.html", include_str!("init/index.html"));
+/// The lines of a template that stay only with `--web`, without this prefix.
+const FOR_WEB: &str = "my-web:";
+const PYTHON_WEB: &str = r#"python3", "-m", "uvicorn", "web:api", "--host", "$HOST", "--port", "$PORT", "--timeout-graceful-shutdown", "5"#;
+
 /// The package for TypeScript goes into the project, so that npm asks no registry for its name.
 const PACKAGE: &[Template] = &include!(concat!(env!("OUT_DIR"), "/typescript.rs"));
 const PACKAGE_DIRECTORY: &str = "vendor/outrigger";
@@ -59,6 +78,11 @@ const CALLS: &str = r#"While the nodes run, call the program from a second termi
 
 The page at http://127.0.0.1:6003/ shows its calls, its failures and its tables.
 For production, list your hosts in outrigger.toml, and run `outrigger deploy`."#;
+const VISIT: &str =
+    "Then open http://127.0.0.1:8000/ in two windows, and add a note in one of them.
+
+The page at http://127.0.0.1:6003/ shows the calls of the program, its failures and its tables.
+For production, list your hosts in outrigger.toml, and run `outrigger deploy`.";
 
 /// Arguments of `outrigger init`.
 #[derive(Args, Debug)]
@@ -69,6 +93,9 @@ pub(crate) struct Init {
     /// Language of the program
     #[arg(long, value_enum, default_value = "python")]
     language: Language,
+    /// Also write a web server, with a live page and a form
+    #[arg(long)]
+    web: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -77,11 +104,38 @@ enum Language {
     Typescript,
 }
 
-pub(crate) fn run(Init { directory, language }: &Init) -> Result<ExitCode> {
-    let (templates, package) = match language {
-        Language::Python => (PYTHON.as_slice(), None),
-        Language::Typescript => (TYPESCRIPT.as_slice(), Some(PACKAGE_DIRECTORY)),
-    };
+impl Language {
+    fn templates(self, has_web: bool) -> Vec<Template> {
+        let (program, site) = match self {
+            Self::Python => (PYTHON.as_slice(), PYTHON_SITE.as_slice()),
+            Self::Typescript => (TYPESCRIPT.as_slice(), TYPESCRIPT_SITE.as_slice()),
+        };
+        let site = if has_web { site } else { &[] };
+        let stays = |(path, _): &&Template| site.iter().all(|(other, _)| other != path);
+        program.iter().filter(stays).chain(site).copied().collect()
+    }
+
+    /// The words of the setting `web`, without the outer quotes.
+    fn web_command(self) -> &'static str {
+        match self {
+            Self::Python => PYTHON_WEB,
+            Self::Typescript => r#"node", "web.ts"#,
+        }
+    }
+}
+
+fn with_web_lines(template: &str, has_web: bool) -> String {
+    let lines = template.split_inclusive('\n');
+    lines
+        .filter_map(|line| {
+            line.strip_prefix(FOR_WEB).map_or(Some(line), |rest| has_web.then_some(rest))
+        })
+        .collect()
+}
+
+pub(crate) fn run(Init { directory, language, web }: &Init) -> Result<ExitCode> {
+    let templates = language.templates(*web);
+    let package = matches!(language, Language::Typescript).then_some(PACKAGE_DIRECTORY);
     let (program, runtime, test) = match language {
         Language::Python => {
             (r#"python3", "app.py"#, "Python 3.10 or later with venv", "python3 -m unittest")
@@ -112,6 +166,7 @@ pub(crate) fn run(Init { directory, language }: &Init) -> Result<ExitCode> {
     let lacks = |it: &&Template| directory.join(it.0).symlink_metadata().is_err();
     let templates: Vec<_> = templates.iter().chain(Some(&FOR_AGENTS).filter(lacks)).collect();
     for (path, text) in &templates {
+        let text = with_web_lines(text, *web).replace("my-server", language.web_command());
         let text = text.replace(TEMPLATE_RELEASE, env!("CARGO_PKG_VERSION"));
         let text = text.replace("my-program", program).replace("my-runtime", runtime);
         let text =
@@ -123,10 +178,11 @@ pub(crate) fn run(Init { directory, language }: &Init) -> Result<ExitCode> {
     }
     let files: Vec<_> = templates.iter().map(|(path, _)| *path).chain(package).collect();
     let enter = if is_here { String::new() } else { format!("  cd {}\n", for_shell(directory)) };
+    let next = if *web { VISIT } else { CALLS };
     print_line(&format!(
-        "Wrote the app {name} to {shown}: {}\n\n{}\n\n{CALLS}",
+        "Wrote the app {name} to {shown}: {}\n\n{}\n\n{next}",
         files.join(", "),
-        first_steps(*language, &enter)
+        first_steps(*language, *web, &enter)
     ))
 }
 
@@ -135,7 +191,7 @@ fn write_new(path: &Path, text: &str) -> io::Result<()> {
     File::create_new(path)?.write_all(text.as_bytes())
 }
 
-fn first_steps(language: Language, enter: &str) -> String {
+fn first_steps(language: Language, has_web: bool, enter: &str) -> String {
     let (about, test, program) = match language {
         Language::Python => (
             "It is in Python. For TypeScript, add --language typescript.",
@@ -148,14 +204,25 @@ fn first_steps(language: Language, enter: &str) -> String {
             "node app.ts",
         ),
     };
-    let run = if RUNS_PROCESSES {
-        format!("outrigger dev -- {program}")
-    } else {
-        dev_in_image(if matches!(language, Language::Python) { "python" } else { "node" })
+    let is_python = matches!(language, Language::Python);
+    let install = if has_web && is_python { "  pip install -r requirements.txt\n" } else { "" };
+    let in_image = dev_in_image(if is_python { "python" } else { "node" });
+    let run = match (RUNS_PROCESSES, has_web) {
+        (true, true) => "outrigger dev --web".to_owned(),
+        (true, false) => format!("outrigger dev -- {program}"),
+        (false, true) => {
+            let server = if is_python {
+                "python3 -m uvicorn web:api --reload"
+            } else {
+                "node --watch web.ts"
+            };
+            format!("{in_image}\nRun the web server in a second terminal:\n  {server}")
+        }
+        (false, false) => in_image,
     };
     format!(
         "{about}\nTest the program, and run it on three nodes. A file that you save takes effect by \
-         itself:\n{enter}{test}\n  {run}"
+         itself:\n{enter}{install}{test}\n  {run}"
     )
 }
 

@@ -10,6 +10,7 @@
 //! | [`commands`] | `kill`, `stop`, `start`, `add`, `logs` and `ps`, which send such requests |
 //! | [`client`] | finds the cluster on this machine for a command of `raft-client` |
 //! | [`readiness`] | whether that cluster is ready, and why not |
+//! | [`web`] | keeps the web server of a project running |
 
 pub(crate) mod children;
 pub(crate) mod client;
@@ -19,6 +20,7 @@ mod exit;
 mod node;
 mod process;
 pub(crate) mod readiness;
+pub(crate) mod web;
 
 use std::fs::File;
 use std::io;

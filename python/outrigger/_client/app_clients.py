@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import os
 from collections.abc import AsyncGenerator, Callable, Generator, Iterable
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
@@ -55,9 +56,14 @@ class Caller:
 
 
 class _Remote(Caller):
-    def __init__(self, endpoints: str | Iterable[str] = "127.0.0.1:6003", timeout: float = 30,
-                 token: str | None = None) -> None:
-        self._client = Client(endpoints, timeout, token)
+    def __init__(self, endpoints: str | Iterable[str] | None = None, timeout: float = 30,
+                 token: str | None = None, *, ca_file: str | os.PathLike[str] | None = None,
+                 token_file: str | os.PathLike[str] | None = None) -> None:
+        if endpoints is None:  # Only then, so that the token of the variables goes to no other server.
+            endpoints = os.environ.get("OUTRIGGER_APP_ENDPOINTS") or "127.0.0.1:6003"
+            ca_file = ca_file or os.environ.get("OUTRIGGER_APP_CA_FILE")
+            token_file = token_file or (None if token else os.environ.get("OUTRIGGER_APP_TOKEN_FILE"))
+        self._client = Client(endpoints, timeout, token, ca_file=ca_file, token_file=token_file)
 
     def close(self) -> None:
         """Closes the idle connections.
@@ -80,6 +86,7 @@ class _Remote(Caller):
 class AppClient(_Remote):
     """Takes the arguments of `Client`, and repeats a request as that does: it is applied once.
 
+    The web server of `outrigger.toml` needs no arguments.
     Raises the program's own `Refused`, or `CommandFailed`, `Unavailable`, `Committed` or `Unknown`.
 
     ```python

@@ -32,6 +32,8 @@ _lookups: dict[tuple[int, str, int], concurrent.futures.Future[Any]] = {}  # In 
 
 
 def address_of(node: _Node) -> tuple[str, int, ssl.SSLContext | None]:
+    if node.tls:
+        return node.url.hostname or "", node.url.port or 443, node.tls
     if node.url.scheme != "https":
         return node.url.hostname or "", node.url.port or 80, None
     paths = ssl.get_default_verify_paths()
@@ -48,7 +50,7 @@ def _tls(*_certificates: tuple[str, int]) -> ssl.SSLContext:
 def request_to(node: _Node, route: str, wait: float, headers: dict[str, str], body: bytes) -> bytes:
     """Asks the node to answer a little before `wait` seconds are over."""
     host = node.name if node.name.isascii() else node.name.encode("idna").decode()
-    headers = {**node.headers, "Host": host, "Accept-Encoding": "identity", "Content-Length": str(len(body)), **headers}
+    headers = {**node.credentials(), "Host": host, "Accept-Encoding": "identity", "Content-Length": str(len(body)), **headers}
     lines = [f"POST {node.path}/v1/{route}?timeout_ms={int(wait * 900) + 1} HTTP/1.1",
              *(f"{name}: {value}" for name, value in headers.items())]
     if not all(it.isprintable() for it in lines):

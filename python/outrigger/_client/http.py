@@ -35,7 +35,8 @@ class Client:
 
     `endpoints` is a list, or one text with commas. An endpoint is the `host:port` of a node, or a
     URL. Always name a proxy by its URL, such as `https://user:password@proxy/path`. Nodes on other
-    machines need HTTPS and a `token`.
+    machines need HTTPS and a `token`, or a `token_file`, which is read again for each request.
+    `ca_file` has the certificates to trust. With it, `host:port` means HTTPS.
 
     The client repeats a request until it gets an answer, for at most `timeout` seconds. A repeated
     command is applied only once. Create one client and keep it. Threads can share it: it sends up
@@ -43,7 +44,10 @@ class Client:
     copy, it opens its own session.
     """
 
-    def __init__(self, endpoints=("127.0.0.1:6003",), timeout=30, token=None):
+    _ca_file = _token_file = None  # A pickle of an earlier release lacks them.
+
+    def __init__(self, endpoints=("127.0.0.1:6003",), timeout=30, token=None, *,
+                 ca_file=None, token_file=None):
         _http()  # Not in the first request, when other threads may fork.
         endpoints = endpoints.split(",") if isinstance(endpoints, str) else endpoints
         self._urls = [_parse_endpoint(text.strip()) for text in endpoints if text.strip()]
@@ -51,6 +55,17 @@ class Client:
             raise ValueError("no endpoints: name at least one node, as host:port")
         self._timeout, self._token = timeout, token
         self._links = {}  # By process.
+
+        if token and token_file:
+            raise ValueError("pass only one of token and token_file")
+        if token_file:
+            self._token_file = os.path.abspath(token_file)
+            _read_token(self._token_file)
+        if ca_file:
+            self._ca_file = os.path.abspath(ca_file)
+            _trusting(self._ca_file)
+            if any(url.scheme == "http" for url in self._urls):
+                raise ValueError("an endpoint with http:// does not use ca_file: write https://")
 
     def __getstate__(self):
         return {**vars(self), "_links": {}}
@@ -118,7 +133,8 @@ class Client:
         # No lock: a thread that held it at a fork does not exist in the child.
         process, links = (os.getpid(), len(_forks)), self._links
         if process not in links:
-            link = _Link([_Node(url, self._token) for url in self._urls], self._timeout / 3)
+            nodes = [_Node(url, self._token, self._ca_file, self._token_file) for url in self._urls]
+            link = _Link(nodes, self._timeout / 3)
             self._links = {process: links.setdefault(process, link)}
         return links[process]
 
@@ -138,6 +154,24 @@ def _to_bytes(body: str | bytes) -> bytes:
     if not isinstance(body, (str, bytes)):
         raise TypeError(f"commands and queries are str or bytes, not {type(body).__name__}")
     return body.encode() if isinstance(body, str) else body
+
+
+def _read_token(file: str) -> str:
+    with open(file, encoding="utf-8-sig", errors="replace") as lines:
+        token = lines.read(1 << 16).strip()
+    if not re.fullmatch("[!-~]+", token):
+        raise ValueError(f"{file} must have the one line that `outrigger token` prints")
+    return token
+
+
+@functools.cache
+def _trusting(ca_file: str) -> Any:
+    """Returns the settings of TLS. To load the file for each connection would be slow."""
+    with open(ca_file, encoding="ascii", errors="ignore") as file:
+        certificates = file.read()
+    if "-----BEGIN CERTIFICATE-----" not in certificates:
+        raise ValueError(f"{ca_file} has no certificate in the format PEM, as outrigger.pem has")
+    return importlib.import_module("ssl").create_default_context(cadata=certificates)
 
 
 def _parse_endpoint(text):
@@ -360,9 +394,10 @@ def _response_class() -> Any:
 class _Connection:
     """A kept connection. `http.client` follows no redirect and uses no proxy of the environment."""
 
-    def __init__(self, url: urllib.parse.SplitResult, wait: float) -> None:
-        kind = _http().HTTPSConnection if url.scheme == "https" else _http().HTTPConnection
-        self.http = kind(url.hostname or "", url.port or kind.default_port, timeout=min(wait, 2))
+    def __init__(self, url: urllib.parse.SplitResult, wait: float, tls: Any = None) -> None:
+        kind = _http().HTTPSConnection if tls or url.scheme == "https" else _http().HTTPConnection
+        self.http = kind(url.hostname or "", url.port or kind.default_port, timeout=min(wait, 2),
+                         **({"context": tls} if tls else {}))
         self.http.response_class = _response_class()
         self.usable_until = -math.inf
 
@@ -392,7 +427,8 @@ class _Connection:
 class _Node:
     """An endpoint, and its connections that no request uses."""
 
-    def __init__(self, url, token):
+    def __init__(self, url, token, ca_file=None, token_file=None):
+        self.tls, self.token_file = ca_file and _trusting(ca_file), token_file
         self.url, self.idle = url, collections.deque()  # Its methods need no lock.
         self.name, self.path = url.netloc.rpartition("@")[2], url.path.rstrip("/")
         self.may_be_proxy = bool(url.scheme)
@@ -400,6 +436,13 @@ class _Node:
         if url.username:
             login = urllib.parse.unquote_to_bytes(f"{url.username}:{url.password or ''}")
             self.headers = {"Authorization": f"Basic {base64.b64encode(login).decode()}"}
+
+    def credentials(self):
+        """Returns their header. While the file of the token is being replaced, the last token counts."""
+        if self.token_file:
+            with contextlib.suppress(OSError, ValueError):
+                self.headers = {"Authorization": f"Bearer {_read_token(self.token_file)}"}
+        return self.headers
 
     def post(self, route, data, headers, wait):
         """Sends a request once. Returns the result and its index, or raises `_Failure`."""
@@ -409,10 +452,10 @@ class _Node:
             while (connection := self.take_idle()) and not connection.is_usable():
                 connection.http.close()
             if not connection:
-                connection = _Connection(self.url, wait)
+                connection = _Connection(self.url, wait, self.tls)
                 connection.http.connect()
             outcome = Unknown
-            status, answer, index = connection.post(path, data, {**self.headers, **headers}, wait)
+            status, answer, index = connection.post(path, data, {**self.credentials(), **headers}, wait)
         except (OSError, _http().HTTPException) as error:
             raise self.broken(error, outcome) from None
         finally:
@@ -436,7 +479,7 @@ class _Node:
         """Returns the `_Failure` of an attempt that has got no answer."""
         reason, port = f"{self.name}: {str(error) or type(error).__name__}", self.url.port or 0
         if hasattr(error, "verify_code"):
-            reason += ". For your own certificate, set SSL_CERT_FILE"
+            reason += ". For your own certificate, pass ca_file, or set SSL_CERT_FILE"
         elif outcome is Unknown and port % 10 == 4:
             reason += f". If this is the raft port, use {port - 1} for HTTP"
         return _Failure(outcome, reason, 0, True)
@@ -455,6 +498,8 @@ class _Node:
             meaning = _http().responses.get(status, "")
             reason = f"{self.name}: status {status} {meaning}, not from Outrigger"
             return _Failure(Refused if status in _NOT_FORWARDED else Unknown, reason, status, True)
+        if status == 401 and self.token_file:  # After a new cluster key, the file gets a new token.
+            return _Failure(Refused, reason, 503, False)
         if status == 424 and problem.get("index"):
             error = Committed
         # With these, `unknown` only means an earlier attempt. But a proxy can have made one.

@@ -1,5 +1,7 @@
 import threading
 from collections.abc import Iterable, Iterator
+from os import PathLike
+from ssl import SSLContext
 from typing import Any, AnyStr, NamedTuple, overload
 from urllib.parse import SplitResult
 
@@ -9,7 +11,8 @@ class Answer(NamedTuple):
 
 class Client:
     def __init__(self, endpoints: str | Iterable[str] = ..., timeout: float = 30,
-                 token: str | None = None) -> None: ...
+                 token: str | None = None, *, ca_file: str | PathLike[str] | None = None,
+                 token_file: str | PathLike[str] | None = None) -> None: ...
     def submit(self, command: AnyStr) -> AnyStr: ...
     @overload
     def query(self, query: str | bytes = "", *, max_stale_ms: int | None = None) -> Any: ...
@@ -25,7 +28,8 @@ class _Node:
     url: SplitResult
     name: str
     path: str
-    headers: dict[str, str]
+    tls: SSLContext | None
+    def credentials(self) -> dict[str, str]: ...
     def broken(self, error: Exception, outcome: type[Exception]) -> Exception: ...
     def failure(self, status: int, answer: bytes) -> Exception: ...
 

@@ -110,7 +110,7 @@ class Watch:
 
     def lose(self, cause: object) -> None:
         if self.is_open:
-            advice = ". For your own certificate, set SSL_CERT_FILE" if hasattr(cause, "verify_code") else ""
+            advice = ". For your own certificate, pass ca_file, or set SSL_CERT_FILE" if hasattr(cause, "verify_code") else ""
             self.is_open, self._reason = False, f"{self._node.name}: {str(cause) or type(cause).__name__}{advice}"
 
     def pause(self) -> float:
@@ -136,7 +136,7 @@ class Watch:
             self._deadline, self._pause, self._rejections = None, _FIRST_PAUSE_SECONDS, {}
 
     def _read_problem(self, status: int, document: bytes) -> None:
-        kind, reason, _, is_foreign = self._node.failure(status, document).args
+        kind, reason, status, is_foreign = self._node.failure(status, document).args
         self.is_open, self._reason = False, reason
         if status >= 500 or status in _TRY_AGAIN:
             return

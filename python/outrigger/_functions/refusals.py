@@ -56,6 +56,8 @@ def named_refusal(name: str, detail: str, scope: dict[str, Any], attributes: str
 
     error: Refused = Exception.__new__(own, detail)  # Its `__init__` can have other parameters.
     vars(error)["_outrigger_has_travelled"] = True
+    if name == "UnknownName":  # It has no class, and the caller is not to blame.
+        vars(error)["_outrigger_is_unknown_name"] = True
     for attribute, value in values.items():
         with contextlib.suppress(AttributeError):  # The class computes it in a property.
             object.__setattr__(error, attribute, value)

@@ -1,5 +1,5 @@
-//! The running program does not notice that an upgrade of its host has replaced the [interpreter](super::interpreter).
-//! So the node warns, before a restart finds out.
+//! What a node warns of on its host: a web server that does not work, and a replaced [interpreter](super::interpreter).
+//! The running program does not notice that, so otherwise only a restart would find out.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use protocol::client::operator::Request;
 
 use super::interpreter::fits;
 use super::libraries::COMPLETE;
-use super::{node, trees};
+use super::{node, trees, web};
 use crate::base::waiting::pause;
 use crate::deploy::setup::{LIBRARIES, STAMP_VARIABLE};
 
-const INTERVAL: Duration = Duration::from_secs(10);
+const INTERVAL: Duration = Duration::from_secs(2);
 
-fn warning() -> Option<String> {
+fn of_interpreter() -> Option<String> {
     let (_, libraries) = trees::current()?;
     let text = fs::read_to_string(Path::new(LIBRARIES).join(libraries).join(COMPLETE)).ok()?;
     let (interpreter, _) = text.split_once(' ').filter(|_| !fits(&text))?;
@@ -26,7 +26,7 @@ fn warning() -> Option<String> {
 }
 
 /// Begins the check, if this process is a node that `deploy` has set up.
-pub(crate) fn watch_interpreter() -> io::Result<()> {
+pub(crate) fn watch_host() -> io::Result<()> {
     if std::env::var_os(STAMP_VARIABLE).is_none() {
         return Ok(());
     }
@@ -35,7 +35,8 @@ pub(crate) fn watch_interpreter() -> io::Result<()> {
         loop {
             pause(INTERVAL);
             // A warning is repeated, because `raft` forgets it when it restarts.
-            let warning = warning();
+            let warnings = [of_interpreter(), web::warning()].into_iter().flatten();
+            let warning = warnings.reduce(|first, second| format!("{first}. Also, {second}"));
             if warning.is_some() || has_warned {
                 let is_warning = warning.is_some();
                 has_warned =
@@ -43,5 +44,5 @@ pub(crate) fn watch_interpreter() -> io::Result<()> {
             }
         }
     };
-    std::thread::Builder::new().name("interpreter".to_owned()).spawn(watch).map(drop)
+    std::thread::Builder::new().name("host".to_owned()).spawn(watch).map(drop)
 }

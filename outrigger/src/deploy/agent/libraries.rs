@@ -12,6 +12,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 
 use super::interpreter::{fits, made_with};
+use super::users::User;
 use super::{PATH, Unfinished, command, last_lines, locked, run, trees};
 use crate::base::output::print;
 use crate::deploy::messages::{Libraries, Runtime};
@@ -85,20 +86,8 @@ pub(super) fn install(
 
 impl<'a> Installer<'a> {
     fn new(unfinished: &'a Mutex<Unfinished>, directory: &Path) -> Result<Self> {
-        let id = |flag| anyhow::Ok(run(&mut command("id", &[flag, USER]))?.parse()?);
-        if id("-u").is_err() {
-            run(&mut command(
-                "useradd",
-                &[
-                    "--system",
-                    "--user-group",
-                    "--no-create-home",
-                    "--shell=/usr/sbin/nologin",
-                    USER,
-                ],
-            ))?;
-        }
-        Ok(Self { unfinished, directory: directory.to_owned(), user: id("-u")?, group: id("-g")? })
+        let User { id, group } = User::find_or_create(USER)?;
+        Ok(Self { unfinished, directory: directory.to_owned(), user: id, group })
     }
 
     fn give_to(&self, user: u32, group: u32) -> Result<()> {
@@ -123,7 +112,7 @@ impl<'a> Installer<'a> {
         let mut left = locked(self.unfinished);
         let mut child =
             command.spawn().map_err(|error| anyhow!("cannot run {}: {error}", words[0]))?;
-        let group = *left.installer.insert(Pid::from_child(&child));
+        let group = *left.group.insert(Pid::from_child(&child));
         drop((left, command));
         let reader = std::thread::Builder::new().spawn(move || {
             let mut all = Vec::new();
@@ -132,7 +121,7 @@ impl<'a> Installer<'a> {
         })?;
         let status = child.wait();
         let _ = kill_process_group(group, Signal::KILL);
-        locked(self.unfinished).installer = None;
+        locked(self.unfinished).group = None;
         let output = reader.join().unwrap_or_default();
         ensure!(status?.success(), output);
         Ok(output)

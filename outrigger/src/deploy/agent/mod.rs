@@ -4,6 +4,8 @@
 //! |---|---|
 //! | [`trees`], [`libraries`] | the directories in `/opt/outrigger` |
 //! | [`interpreter`], [`host_watch`] | whether the libraries still fit the host; the node itself runs this check |
+//! | [`web`], [`web_keeper`] | the web server in a deployment; the service that runs it |
+//! | [`users`] | who installs libraries, and who runs the web server |
 //! | [`service`] | the files of the setup, and systemd |
 //! | [`node`] | asks the running node, and offers it a release |
 //! | [`probes`] | whether the host can run a node: programs, room, ports and bucket |
@@ -15,6 +17,9 @@ mod node;
 mod probes;
 mod service;
 mod trees;
+mod users;
+mod web;
+mod web_keeper;
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
@@ -29,7 +34,8 @@ use rustix::fs::Mode;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 
-pub(crate) use self::host_watch::watch_interpreter;
+pub(crate) use self::host_watch::watch_host;
+pub(crate) use self::web_keeper::keep_web;
 use super::messages::{ANSWER_PREFIX, Facts, Failure, Request, SILENCE};
 use super::setup::UNWATCHED;
 use crate::backups::succession;
@@ -48,8 +54,8 @@ const SHOWN_LINES: usize = 20;
 struct Unfinished {
     /// The release to put back, while the node has one that has only been tried.
     earlier: Option<PathBuf>,
-    /// The process group that installs libraries.
-    installer: Option<Pid>,
+    /// The process group that installs libraries, or that of a web server on trial.
+    group: Option<Pid>,
 }
 
 #[derive(Default)]
@@ -58,6 +64,7 @@ struct Agent {
     lock: Option<File>,
     incoming: trees::Incoming,
     listeners: Option<probes::Listeners>,
+    web_hold: Option<File>,
 }
 
 /// Standard input, which ends after [`SILENCE`].
@@ -95,7 +102,7 @@ pub(super) fn serve() -> Result<ExitCode> {
         }
     }
     let left = locked(&unfinished);
-    let _ = left.installer.map(|group| kill_process_group(group, Signal::KILL));
+    let _ = left.group.map(|group| kill_process_group(group, Signal::KILL));
     let undone = left.earlier.as_deref().map_or(Ok(()), trees::point_at);
     // The request that still runs must change neither again.
     std::mem::forget(left);
@@ -106,7 +113,13 @@ impl Agent {
     fn answer(&mut self, request: Request) -> Result<Value> {
         match request {
             Request::Lock { holder } => return Ok(json!(self.lock(&holder)?)),
-            Request::Look => return Ok(json!(Facts { node: node::look(), ..service::look()? })),
+            Request::Look => {
+                return Ok(json!(Facts {
+                    node: node::look(),
+                    web: web::look(),
+                    ..service::look()?
+                }));
+            }
             Request::TryBucket(access) => return Ok(json!(probes::try_bucket(&access)?)),
             Request::ListBucket(access) => return Ok(json!(probes::list_bucket(&access)?)),
             Request::Replace { access, clusters, user } => probes::in_bucket(&access, |prefix| {
@@ -123,8 +136,18 @@ impl Agent {
             }
             Request::Functions => return Ok(json!(node::functions()?)),
             Request::Run(arguments) => return Ok(json!(node::run_command(&arguments)?)),
-            Request::Check { runtime, node_settings, needed_bytes, address } => {
+            Request::TryWeb { release } => web::try_release(&self.unfinished, &release)?,
+            Request::HoldWeb { release } => {
+                self.web_hold = None;
+                self.web_hold = Some(web::hold(&release)?);
+            }
+            Request::AwaitWeb { release } => {
+                self.web_hold = None;
+                return Ok(json!(web::await_release(release.as_deref())));
+            }
+            Request::Check { runtime, node_settings, needed_bytes, address, web_port } => {
                 probes::check_address(address)?;
+                web_port.map_or(Ok(()), web::check_port)?;
                 probes::check(&runtime, &node_settings, needed_bytes)?;
             }
             Request::Listen { address } => self.listeners = Some(probes::Listeners::at(address)?),
@@ -134,14 +157,14 @@ impl Agent {
             Request::Install { release, libraries, packages } => {
                 libraries::install(&self.unfinished, &release, &libraries, packages.as_deref())?;
             }
-            Request::Write(files) => service::write(&files)?,
+            Request::Write(files) => service::write(&files).and_then(|()| web::start())?,
             Request::Restart { release } => {
                 self.listeners = None;
                 release.map_or(Ok(()), |it| trees::point_at(&trees::path_of(&it)))?;
                 service::restart()?;
             }
             Request::Await => node::await_ready()?,
-            Request::Disable { stops } => service::disable(stops)?,
+            Request::Disable { stops } => web::disable().and_then(|()| service::disable(stops))?,
             Request::Tidy => service::enable().map(|()| trees::tidy())?,
             Request::SetAside => service::set_aside()?,
             Request::NoteUnwatched(Some(text)) => {

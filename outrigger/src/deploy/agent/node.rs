@@ -49,12 +49,11 @@ pub(super) fn look() -> Option<Running> {
         .ok()?;
         let status = raft.client.node_status(within(ANSWER_LIMIT)).await.ok()?;
         let program = raft.client.program(within(ANSWER_LIMIT)).await.ok()?;
-        let release = program.cluster.and_then(|it| trees::of_versions(&it.to_string()).next());
         Some(Running {
             health: raft.client.health(within(ANSWER_LIMIT)).await.ok()?,
             members: Client::new(options).members().await.ok()?,
             version: program.cluster,
-            release: release.map(|(release, _)| release),
+            release: program.cluster.and_then(|it| trees::release_of(&it.to_string())),
             works: program.cluster.is_some()
                 && program.running == program.cluster
                 && status.machine_state().is_normal(),
@@ -97,6 +96,12 @@ pub(super) fn note_commit(version: Option<Version>, commit: Commit) -> Result<()
 
 pub(super) fn run_command(arguments: &[String]) -> Result<String> {
     run(command(EXECUTABLE, &["--data", DATA]).args(arguments))
+}
+
+/// Whether the node has caught up, and runs the cluster's version.
+pub(super) fn is_ready() -> bool {
+    matches!(call::<Option<String>>(&Request::Rollout), Ok(None))
+        && look().is_some_and(|it| it.works)
 }
 
 pub(super) fn await_ready() -> Result<()> {

@@ -18,10 +18,9 @@ use super::{command, run};
 use crate::backups::places;
 use crate::backups::succession::Folders;
 use crate::deploy::messages::{BucketAccess, Runtime};
-use crate::deploy::setup::{DATA, GROUP};
+use crate::deploy::setup::{DATA, GROUP, HTTP_PORT};
 
 const GOSSIP_PORT: u16 = 6000;
-const HTTP_PORT: u16 = 6003;
 const RAFT_PORT: u16 = 6004;
 const REACH_LIMIT: Duration = Duration::from_secs(4);
 const UDP_TRIES: u32 = 8;

@@ -75,6 +75,7 @@ pub(super) fn look() -> Result<Facts> {
         kept: trees::of_versions("").map(|(release, _)| release).collect(),
         libraries: libraries::installed(),
         node: None,
+        web: None,
     })
 }
 
@@ -120,8 +121,12 @@ pub(super) fn check_alive() -> Result<()> {
 }
 
 pub(super) fn journal() -> String {
+    journal_of(NAME)
+}
+
+pub(super) fn journal_of(unit: &str) -> String {
     let mut journal =
-        command("journalctl", &["--unit", NAME, "--lines=12", "--output=cat", "--no-pager"]);
+        command("journalctl", &["--unit", unit, "--lines=12", "--output=cat", "--no-pager"]);
     run(&mut journal).unwrap_or_else(|error| error.to_string())
 }
 

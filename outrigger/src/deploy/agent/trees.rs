@@ -116,6 +116,16 @@ pub(super) fn of_versions(name: &str) -> impl Iterator<Item = (String, String)> 
     files.filter(|it| it.file_name() == SCRIPT).filter_map(|it| named_by(it.path()))
 }
 
+pub(super) fn release_of(version: &str) -> Option<String> {
+    of_versions(version).next().map(|(release, _)| release)
+}
+
+/// Returns the cluster's version, as far as this node has applied the log.
+pub(super) fn needed_version() -> Option<String> {
+    let text = fs::read_to_string(Path::new(DATA).join("machine/versions/needed")).ok()?;
+    Some(text.trim().to_owned()).filter(|version| !version.is_empty())
+}
+
 pub(super) fn current() -> Option<(String, String)> {
     named_by(&Path::new(CURRENT).join(SCRIPT))
 }

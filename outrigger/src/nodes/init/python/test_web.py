@@ -1,0 +1,21 @@
+"""The handlers of the web server run against a `Sandbox`, without a cluster and without a port."""
+
+import unittest
+from unittest.mock import patch
+
+import web
+from app import Note, app, notes
+
+from outrigger import Refused, Sandbox
+
+
+class WebTest(unittest.TestCase):
+    def test_form_that_is_sent_twice_adds_one_note(self) -> None:
+        with Sandbox(app) as sandbox, patch.object(web, "client", sandbox):
+            for _ in range(2):
+                self.assertEqual(web.add_note("hello", "key 1"), Note(1, "hello"))
+            self.assertEqual(len(sandbox.query(notes)), 1)
+
+    def test_empty_note_is_refused(self) -> None:
+        with Sandbox(app) as sandbox, patch.object(web, "client", sandbox):
+            self.assertRaises(Refused, web.add_note, " ", "key 1")

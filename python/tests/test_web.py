@@ -1,0 +1,214 @@
+"""What a web server needs: the files of a client, the answers of FastAPI, and the examples of docs/write/web.md."""
+
+import asyncio
+import contextlib
+import hmac
+import http.server
+import json
+import os
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from fastapi import FastAPI
+from outrigger._functions.refusals import named_refusal
+from outrigger.fastapi import add_error_handlers
+from support.pages import blocks
+
+import outrigger
+from outrigger import App, AppClient, AsyncAppClient, Reader, Refused, Sandbox, Transaction
+
+app = App(
+    "site",
+    {
+        "1": """CREATE TABLE users (name TEXT PRIMARY KEY, salt BLOB, hash BLOB);
+            CREATE TABLE sessions (digest TEXT PRIMARY KEY, name TEXT);
+            CREATE TABLE payments (number INTEGER)"""
+    },
+    edition=2027,
+)
+
+
+@app.command
+def register(tx: Transaction, name: str, salt: bytes, known: bytes) -> None:
+    tx.execute("INSERT INTO users VALUES (?, ?, ?)", name, salt, known)
+
+
+@app.query
+def password_of(db: Reader, name: str) -> tuple[bytes, bytes] | None:
+    return next(iter(db.sql("SELECT salt, hash FROM users WHERE name = ?", name)), None)
+
+
+@app.command
+def open_session(tx: Transaction, name: str, digest: str) -> None:
+    tx.execute("INSERT INTO sessions VALUES (?, ?)", digest, name)
+
+
+@app.query
+def user_of(db: Reader, digest: str) -> str | None:
+    return db.first(str, "SELECT name FROM sessions WHERE digest = ?", digest)
+
+
+@app.command
+def paid(tx: Transaction, order: int) -> None:
+    tx.execute("INSERT INTO payments VALUES (?)", order)
+
+
+def post(api: FastAPI, path: str, body: str = "", **headers: str) -> tuple[int, str]:
+    """Returns the status, and the headers with the body."""
+    sent: list[Any] = []
+
+    async def receive() -> dict[str, Any]:
+        return {"type": "http.request", "body": body.encode()}
+
+    async def send(message: Any) -> None:
+        sent.append(message)
+
+    headers["content-type"] = "application/json"
+    pairs = [(name.encode(), value.encode()) for name, value in headers.items()]
+    scope = {"type": "http", "method": "POST", "path": path, "query_string": b"", "headers": pairs}
+    asyncio.run(api(scope, receive, send))
+    return sent[0]["status"], f"{sent[0]['headers']} {sent[1]['body'].decode()}"
+
+
+class SoldOut(Refused):
+    status = 409
+
+
+@pytest.mark.parametrize(
+    ("error", "status"),
+    [
+        (Refused("why"), 422),
+        (outrigger.KeyReused("why"), 422),
+        (SoldOut("why"), 409),
+        (outrigger.NotFound("why"), 404),
+        (outrigger.CommandFailed("why"), 500),
+        (outrigger.QueryFailed("why"), 500),
+        (named_refusal("UnknownName", "why", {}), 500),
+        (outrigger.Unavailable("why"), 503),
+        (outrigger.Unknown("why"), 503),
+        (outrigger.Committed("why"), 503),
+    ],
+)
+def test_error_gets_its_status_and_only_a_refusal_its_text(
+    error: Exception, status: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    api = FastAPI()
+    add_error_handlers(api)
+
+    @api.post("/")
+    def fails() -> None:
+        raise error
+
+    found, answer = post(api, "/")
+    assert (found, "why" in answer, "why" in caplog.text) == (status, status < 500, status >= 500)
+
+
+EXAMPLE_HEAD = """
+import hashlib, hmac, json, os, secrets
+from typing import Annotated
+from fastapi import Cookie, Depends, FastAPI, Header, HTTPException, Request, Response
+from pydantic import BaseModel
+
+class Login(BaseModel):
+    name: str
+    password: str
+
+class Live:
+    def with_key(self, key):
+        self.keyed = client.with_key(key)
+        return self
+
+    async def call(self, *arguments):
+        return self.keyed.call(*arguments)
+
+api, live = FastAPI(), Live()
+"""
+EXAMPLE_END = """
+@api.post("/me")
+def me(name: Annotated[str, Depends(user)]) -> str:
+    return name
+"""
+
+
+def test_login_and_webhook_of_the_manual_work(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BANK_SECRET", "shared")
+    with Sandbox(app) as sandbox:
+        page = {**globals(), "client": sandbox}
+        code = "\n".join([EXAMPLE_HEAD, *blocks("docs/write/web.md", "python"), EXAMPLE_END])
+        exec(code, page)  # noqa: S102 (The manual is the code under test.)
+        api = page["api"]
+        sandbox.call(register, "ann", bytes(16), page["hash_password"]("right", bytes(16)))
+
+        def log_in(name: str, password: str) -> tuple[int, str]:
+            return post(api, "/login", json.dumps({"name": name, "password": password}))
+
+        assert [log_in("ann", "wrong")[0], log_in("bob", "")[0], post(api, "/me")[0]] == [401] * 3
+        session = log_in("ann", "right")[1].partition("session=")[2].partition(";")[0]
+        assert post(api, "/me", cookie=f"session={session}")[1].endswith('"ann"')
+        assert session not in str(sandbox.sql("SELECT * FROM sessions"))
+
+        event = '{"id": "e1", "order": 7}'
+        right = hmac.new(b"shared", event.encode(), "sha256").hexdigest()
+        statuses = [post(api, "/hooks/bank", event, signature=it)[0] for it in ("é", right, right)]
+        assert (statuses, sandbox.sql("SELECT * FROM payments")) == ([401, 200, 200], [(7,)])
+
+
+def test_site_of_init_passes_its_tests(tmp_path: Path) -> None:
+    subprocess.run(["outrigger", "init", "--web", tmp_path], check=True)
+    test = [sys.executable, "-m", "unittest"]
+    said = subprocess.run(test, cwd=tmp_path, stderr=subprocess.PIPE, text=True, check=False)
+    assert (said.returncode, "Ran 4 tests" in said.stderr) == (0, True), said.stderr
+
+
+@contextlib.contextmanager
+def node_that_wants_a_new_token(file: Path, seen: list[str | None]) -> Iterator[str]:
+    class Node(http.server.BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            self.rfile.read(int(self.headers["Content-Length"]))
+            seen.append(self.headers["Authorization"])
+            file.write_text("new")
+            status, body = 200, b"null"
+            if seen[-1] == "Bearer old":
+                status, body = 401, b'{"outcome": "refused", "detail": "the token is invalid"}'
+            self.send_response(status)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Node) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+        yield f"127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+@pytest.mark.parametrize("kind", [AppClient, AsyncAppClient])
+def test_client_without_endpoints_takes_the_variables_and_reads_its_token_again(
+    kind: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / "token"
+    file.write_bytes(b"\xef\xbb\xbfold\r\n")
+    seen: list[str | None] = []
+    with node_that_wants_a_new_token(file, seen) as address:
+        monkeypatch.setenv("OUTRIGGER_APP_ENDPOINTS", address)
+        monkeypatch.setenv("OUTRIGGER_APP_TOKEN_FILE", os.fspath(file))
+        for client in kind(), kind(address):
+            with contextlib.closing(client):
+                answer = client.query(user_of, "")
+                assert (asyncio.run(answer) if kind is AsyncAppClient else answer) is None
+    assert seen == ["Bearer old", "Bearer new", None]
+
+
+def test_wrong_file_is_named_at_once(tmp_path: Path) -> None:
+    file = tmp_path / "empty"
+    file.touch()
+    with pytest.raises(ValueError, match="empty has no certificate"):
+        AppClient(ca_file=file)
+    with pytest.raises(ValueError, match="empty must have the one line"):
+        AppClient(token_file=file)
+    with pytest.raises(FileNotFoundError):
+        AppClient(token_file=tmp_path / "missing")
