@@ -5,7 +5,7 @@
 //! a copy of their rows could hide damage.
 
 use std::fs::{self, File};
-use std::io::{self, Cursor, Read, Seek, Write};
+use std::io::{self, Cursor, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use std::thread::{Builder, JoinHandle};
 
 use protocol::internal::system::punch_hole;
 use protocol::large_file::{self, Paced};
+use protocol::machine::versions::LOADED_LINK;
 use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
 
@@ -28,6 +29,9 @@ use crate::tables::sql::{Sql, failure, free_bytes, functions, is_damage};
 /// The snapshots of programs that own their state end with other bytes.
 pub const KIND: &[u8] = b"T";
 const RESTORED: &str = "copy-restored";
+/// The copy for the newest snapshot, while the node loads another cluster. That ends with a restore of this very
+/// snapshot under a new index, which then need not write it again.
+const FOR_JUMP: &str = "copy-for-jump";
 /// The tables as they were when they last could not repeat a result.
 pub(crate) const DIFFERED: &str = "differed.sqlite";
 /// Setting tables aside takes two copies, and the snapshot that then replaces them takes three.
@@ -51,7 +55,11 @@ impl Read for Pinned {
         let stream = match std::mem::replace(self, Self::Read(Box::new(io::empty()))) {
             Self::Read(stream) => Ok(stream),
             Self::Rows(vacuum, database) => match vacuum.finish() {
-                Ok(copy) => Ok(Box::new(Checked::new(ReadOnce::of(&copy)).chain(KIND)) as Stream),
+                Ok(copy) => {
+                    let is_kept = keep_for_jump(&copy);
+                    let file = ReadOnce { is_kept, ..ReadOnce::of(&copy) };
+                    Ok(Box::new(Checked::new(file).chain(KIND)) as Stream)
+                }
                 Err(MachineError::Damaged { what, .. }) => {
                     Err(database.damage.get_or_init(|| what).clone())
                 }
@@ -79,12 +87,14 @@ struct ReadOnce {
     file: Arc<File>,
     read: u64,
     freed: u64,
+    /// It has another name, and so keeps its content.
+    is_kept: bool,
 }
 
 impl ReadOnce {
     /// The open file keeps its content when it loses its name.
     fn of(copy: &Temporary) -> Self {
-        Self { file: Arc::clone(&copy.file), read: 0, freed: 0 }
+        Self { file: Arc::clone(&copy.file), read: 0, freed: 0, is_kept: false }
     }
 }
 
@@ -92,12 +102,25 @@ impl Read for ReadOnce {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let bytes = self.file.read(buffer)?;
         self.read += bytes as u64;
-        while self.read >= self.freed + SYNC_BYTES {
+        while !self.is_kept && self.read >= self.freed + SYNC_BYTES {
             punch_hole(&self.file, self.freed, SYNC_BYTES);
             self.freed += SYNC_BYTES;
         }
         Ok(bytes)
     }
+}
+
+/// Returns whether the copy is now also [`FOR_JUMP`].
+fn keep_for_jump(copy: &Temporary) -> bool {
+    // The copy is in `machine/tables`.
+    let link = copy.path.ancestors().nth(3).map(|node| node.join("raft").join(LOADED_LINK));
+    if !link.is_some_and(|link| link.is_symlink()) {
+        return false;
+    }
+
+    let kept = copy.path.with_file_name(FOR_JUMP);
+    drop(fs::remove_file(&kept));
+    fs::hard_link(&copy.path, kept).is_ok()
 }
 
 pub(super) fn remove_temporary(directory: &Path) {
@@ -229,14 +252,17 @@ impl Storage {
 
     pub(crate) fn begin_restore(&mut self) -> Result<(), RestoreFailure> {
         self.abandon_restore();
-        self.restoring = Some(File::create_new(self.restored()).map_err(cannot_store)?);
+        let restored = self.restored();
+        let is_kept = fs::rename(restored.with_file_name(FOR_JUMP), &restored).is_ok();
+        let file = File::options().read(true).write(true).create_new(!is_kept).open(restored);
+        self.restoring = Some(file.map_err(cannot_store)?);
         Ok(())
     }
 
     pub(crate) fn write_restore(&mut self, bytes: &[u8]) -> Result<(), RestoreFailure> {
         let file = self.restoring.as_mut().ok_or_else(no_restore)?;
         let before = file.stream_position().map_err(cannot_store)?;
-        file.write_all(bytes).map_err(cannot_store)?;
+        write_unless_there(file, before, bytes).map_err(cannot_store)?;
         let is_due = (before + bytes.len() as u64) / SYNC_BYTES > before / SYNC_BYTES;
         let sync = if self.is_scratch { sync_and_rest } else { File::sync_data };
         if is_due { sync(file).map_err(cannot_store) } else { Ok(()) }
@@ -244,7 +270,8 @@ impl Storage {
 
     /// Ends the writes of a restore, and opens the received file. The inner error says that it cannot be used.
     pub(crate) fn received(&mut self) -> Result<Result<Sql, MachineError>, RestoreFailure> {
-        let file = self.restoring.take().ok_or_else(no_restore)?;
+        let mut file = self.restoring.take().ok_or_else(no_restore)?;
+        file.stream_position().and_then(|end| file.set_len(end)).map_err(cannot_store)?;
         if cut_kind(file).map_err(cannot_store)? {
             if self.is_scratch {
                 base::lay_under(&self.restored()).map_err(cannot_store)?;
@@ -277,6 +304,18 @@ impl Storage {
             ));
         }
     }
+}
+
+/// `at`: the position of the file.
+fn write_unless_there(file: &mut File, at: u64, bytes: &[u8]) -> io::Result<()> {
+    let end = at + bytes.len() as u64;
+    if file.metadata()?.len() >= end {
+        let mut present = vec![0; bytes.len()];
+        if file.read_exact_at(&mut present, at).is_ok() && present == bytes {
+            return file.seek(SeekFrom::Start(end)).map(drop);
+        }
+    }
+    file.write_all(bytes)
 }
 
 /// Leaves the file of SQLite that a snapshot begins with. Returns whether it is a snapshot of tables.

@@ -158,3 +158,27 @@ fn restore_leaves_no_second_copy_in_the_wal() {
     empty.restore(&snapshot).unwrap();
     assert!(empty.wal_pages() < 10);
 }
+
+/// Found with 1 GB: at the end of a load, the tables were written once more.
+#[test]
+fn restore_gives_the_same_tables_whatever_copy_was_kept_for_it() {
+    let mut node = Node::new();
+    for _ in 0..20 {
+        node.run(json!(["INSERT INTO t (v) VALUES (randomblob(500000))"]));
+    }
+    let snapshot = bytes(node.tables.storage.snapshot());
+    let rows = call(json!(["SELECT count(*), max(hex(substr(v, 250000, 8))) FROM t"]));
+
+    let same = snapshot[..snapshot.len() - 1].to_vec();
+    for (kept, is_written) in [(same, false), (vec![7; 2 * snapshot.len()], true), (vec![7], true)]
+    {
+        let mut empty = Node::new();
+        std::fs::write(empty.directory.path().join("copy-for-jump"), kept).unwrap();
+        let before = written_bytes();
+        empty.restore(&snapshot).unwrap();
+
+        assert_eq!(written_bytes() - before > 5_000_000, is_written);
+        assert_eq!(empty.query(&rows), node.query(&rows));
+        assert!(!empty.directory.path().join("copy-for-jump").exists());
+    }
+}
