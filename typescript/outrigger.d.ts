@@ -105,11 +105,13 @@ export interface Options<V, R> {
   result?: Validator<R>;
 }
 
-/** For `/v1/openapi.json`. A validator with Standard JSON Schema needs no schemas here. */
+/** For callers. The first three are for `/v1/openapi.json`, and a validator with Standard JSON Schema needs no schemas here. */
 export interface Description {
   description?: string;
   argsSchema?: object;
   resultSchema?: object;
+  /** Arguments that no browser may choose. `webHandler` throws unless it has a check for each. */
+  trusted?: readonly string[];
 }
 
 export interface Dropped {

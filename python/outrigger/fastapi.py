@@ -8,7 +8,7 @@ from fastapi import FastAPI, Request
 from fastapi.responses import JSONResponse
 
 from ._base.errors import Committed, Refused, Unavailable, Unknown
-from ._functions.refusals import kind_of
+from ._functions.refusals import is_of_cluster, kind_of
 from ._functions.transaction import CommandFailed, NotFound, QueryFailed
 
 __all__ = ["add_error_handlers"]
@@ -33,8 +33,7 @@ def add_error_handlers(api: FastAPI) -> None:
 
 
 async def _answer(request: Request, error: Exception) -> JSONResponse:
-    is_bug = isinstance(error, (CommandFailed, QueryFailed))
-    is_bug = is_bug or hasattr(error, "_outrigger_is_unknown_name")
+    is_bug = isinstance(error, (CommandFailed, QueryFailed)) or is_of_cluster(error)
     if isinstance(error, Refused) and not is_bug and not isinstance(error, Unavailable):
         return _refusal(error)
 

@@ -78,6 +78,5 @@ def test_page_shows_names_as_text_and_changes_by_itself(service: Service) -> Non
 
 
 def test_manual_shows_the_code_of_the_shop() -> None:
-    _, route, query, _ = blocks("docs/write/live.md", "python")
-    assert route in (ROOT / "examples/shop/web.py").read_text()
+    _, query, _ = blocks("docs/write/live.md", "python")
     assert query in (ROOT / "examples/shop/shop.py").read_text()

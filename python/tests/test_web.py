@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 from fastapi import FastAPI
-from outrigger._functions.refusals import named_refusal
+from outrigger._functions.refusals import named_refusal, refusal
 from outrigger.fastapi import add_error_handlers
 from support.pages import blocks
 
@@ -27,7 +27,7 @@ app = App(
     {
         "1": """CREATE TABLE users (name TEXT PRIMARY KEY, salt BLOB, hash BLOB);
             CREATE TABLE sessions (digest TEXT PRIMARY KEY, name TEXT);
-            CREATE TABLE payments (number INTEGER)"""
+            CREATE TABLE payments (event TEXT UNIQUE, number INTEGER)"""
     },
     edition=2027,
 )
@@ -54,8 +54,8 @@ def user_of(db: Reader, digest: str) -> str | None:
 
 
 @app.command
-def paid(tx: Transaction, order: int) -> None:
-    tx.execute("INSERT INTO payments VALUES (?)", order)
+def paid(tx: Transaction, event: str, order: int) -> None:
+    tx.execute("INSERT OR IGNORE INTO payments VALUES (?, ?)", event, order)
 
 
 def post(api: FastAPI, path: str, body: str = "", **headers: str) -> tuple[int, str]:
@@ -89,6 +89,7 @@ class SoldOut(Refused):
         (outrigger.CommandFailed("why"), 500),
         (outrigger.QueryFailed("why"), 500),
         (named_refusal("UnknownName", "why", {}), 500),
+        (refusal("why: status 404, not from Outrigger", {}), 500),
         (outrigger.Unavailable("why"), 503),
         (outrigger.Unknown("why"), 503),
         (outrigger.Committed("why"), 503),
@@ -119,12 +120,8 @@ class Login(BaseModel):
     password: str
 
 class Live:
-    def with_key(self, key):
-        self.keyed = client.with_key(key)
-        return self
-
     async def call(self, *arguments):
-        return self.keyed.call(*arguments)
+        return client.call(*arguments)
 
 api, live = FastAPI(), Live()
 """
@@ -155,7 +152,7 @@ def test_login_and_webhook_of_the_manual_work(monkeypatch: pytest.MonkeyPatch) -
         event = '{"id": "e1", "order": 7}'
         right = hmac.new(b"shared", event.encode(), "sha256").hexdigest()
         statuses = [post(api, "/hooks/bank", event, signature=it)[0] for it in ("é", right, right)]
-        assert (statuses, sandbox.sql("SELECT * FROM payments")) == ([401, 200, 200], [(7,)])
+        assert (statuses, sandbox.sql("SELECT number FROM payments")) == ([401, 200, 200], [(7,)])
 
 
 def test_site_of_init_passes_its_tests(tmp_path: Path) -> None:

@@ -35,8 +35,8 @@ OF_ADMINS = [
     "campaign host2",
     "leave host2",
     "snapshot",
-    "save /tmp/backup",
-    "export /tmp/tables",
+    "save /tmp/backup --endpoints $OUTRIGGER_ENDPOINTS",
+    "export /tmp/tables --endpoints $OUTRIGGER_ENDPOINTS",
     "log --results",
     "log-filter debug",
     "revoke app",
@@ -54,6 +54,8 @@ class Language:
     dies: str
     dies_on_real_port: str
     never_listens: str
+    needs_secret: str
+    dies_later: str
 
 
 PYTHON = Language(
@@ -62,6 +64,8 @@ PYTHON = Language(
     "raise SystemExit('no bank')",
     "import os; assert os.environ['PORT'] != '8000', 'no bank'",
     "import time; time.sleep(600)",
+    "import os; os.environ['BANK_KEY']",
+    "import signal; signal.alarm(5)",
 )
 TYPESCRIPT = Language(
     ["--language", "typescript"],
@@ -69,6 +73,8 @@ TYPESCRIPT = Language(
     "throw new Error('no bank');",
     "if (process.env.PORT === '8000') throw new Error('no bank');",
     "await new Promise((wake) => setTimeout(wake, 600_000));",
+    "process.env.BANK_KEY.length;",
+    "setTimeout(() => process.exit(1), 3000);",
 )
 
 
@@ -261,8 +267,28 @@ class Site:
         self.begin_server_with(self.language.dies_on_real_port)
         project.deploy("a server that fails after its trial", code=1, says="has gone back")
         self.expect_heading("Third", self.hosts)
-        self.begin_server_with("")
         step("broken servers")
+
+        # After a migration, the cluster does not go back by itself. A second run must break no further host.
+        project.write("migrations/003_tags.sql", "CREATE TABLE tags (name TEXT) STRICT;")
+        for what in "the same with a migration", "the same again":
+            project.deploy(what, code=1, says="keep their old web servers")
+            self.expect_warning("is still that of the previous version")
+            self.expect_heading("Third", self.hosts[1:])
+        self.set_heading("Third")
+        self.begin_server_with(self.language.needs_secret)
+        project.deploy("its correction")
+
+        project.replace("production.env", "BANK_KEY=first", "BANK_KEY=")
+        self.set_heading("Broken")
+        for what in "code and a bad secret", "the same again":
+            project.deploy(what, code=1, says="No further host was changed")
+            if [self.heading_at(host) for host in self.hosts].count("Third") != 2:
+                fail("a bad secret has broken a second web server")
+        project.replace("production.env", "BANK_KEY=", "BANK_KEY=second")
+        self.set_heading("Third")
+        project.deploy("its correction")
+        step("a migration and a secret that break the server")
 
     def lose_host(self, page: Any) -> float:
         """Cuts the power of the host that has the page's stream. Returns when."""
@@ -273,13 +299,14 @@ class Site:
             return holders[0] if len(holders) == 1 else None
 
         host = until("only the stream is open", only_holder)
+        # It only falls silent. If its container went, Chromium would see another network, and connect again at once.
         host.shell("iptables -A OUTPUT -j DROP; iptables -A INPUT -j DROP")
         lost_at = time.monotonic()
-        host.destroy()
-        self.hosts = [other for other in self.hosts if other is not host]
 
         self.add_in_browser(page, page)
         self.run.say(f"the page goes on {time.monotonic() - lost_at:.0f} s after its host is lost")
+        host.destroy()
+        self.project.list_hosts([other for other in self.hosts if other is not host] + [host])
         return lost_at
 
     def meet_trouble(self) -> None:
@@ -293,8 +320,15 @@ class Site:
         hosts[1].shell("systemctl stop outrigger-web")
         self.expect_warning("systemctl start outrigger-web")
 
-        self.set_heading("Fifth")
         project.deploy("a stopped service", says="start the web server on port 8000 of host2")
+
+        self.begin_server_with(self.language.dies_later)
+        project.write("outrigger.toml", 'watch = "20s"\n' + project.read("outrigger.toml"))
+        project.deploy("a server that ends again and again", code=1, says="has gone back")
+        project.replace("outrigger.toml", 'watch = "20s"', 'watch = "1s"')
+        self.begin_server_with("")
+        self.set_heading("Fifth")
+        project.deploy("its correction")
 
         # It must never show the version that was taken back.
         hosts[2].shell("systemctl stop outrigger-web outrigger")

@@ -16,7 +16,7 @@ const { isValidator } = require('./validators.js');
 const { toMs } = require('./values.js');
 
 const NAME = /^\w{1,100}$/;
-const QUERY_OPTIONS = ['args', 'result', 'description', 'argsSchema', 'resultSchema'];
+const QUERY_OPTIONS = ['args', 'result', 'description', 'argsSchema', 'resultSchema', 'trusted'];
 const EFFECT_OPTIONS = [
   'args',
   'result',

@@ -3,7 +3,15 @@
 const { setTimeout: sleep } = require('./builtins.js').timers;
 const { Credentials, withVariables } = require('./credentials.js');
 const { Endpoint } = require('./endpoint.js');
-const { Committed, Refused, Unavailable, Unknown, objectIn, refusal } = require('./errors.js');
+const {
+  Committed,
+  Refused,
+  Unavailable,
+  Unknown,
+  objectIn,
+  refusal,
+  refusedByCluster,
+} = require('./errors.js');
 const { Handle } = require('./handle.js');
 const { parse } = require('./json.js');
 const { checkOptions } = require('./options.js');
@@ -131,7 +139,8 @@ class AppClient {
       // The request of an earlier command had an earlier deadline.
       const hasTime = !isOwn && performance.now() + this.#timeoutMs / 4 < deadline;
       if (outcome !== 'applied' && (isFinal || !hasTime)) {
-        throw new (isFinal ? Refused : Unavailable)(`not sent, no session was opened: ${text}`);
+        const reason = `not sent, no session was opened: ${text}`;
+        throw isFinal ? refusedByCluster(reason) : new Unavailable(reason);
       }
     }
     return this.#session;
@@ -184,8 +193,9 @@ class AppClient {
 }
 
 /** @param {Handle} it @param {Reply} reply */
-function resultOf(it, { outcome, text, isFinal }) {
+function resultOf(it, { outcome, text, isFinal, status }) {
   if (outcome === 'applied') return parse(text);
+  if (outcome === 'refused' && status === 413) throw new Refused(text);
   if (outcome === 'refused')
     throw isFinal ? refusal(text, it.program.refusals) : new Unavailable(text);
   throw new (outcome === 'committed' ? Committed : Unknown)(text);

@@ -55,6 +55,19 @@ const REFUSALS = [
   WorkflowExists,
 ];
 
+/** Refusals for which neither the program nor the request is to blame, as with a bad token. They have no class. */
+const OF_CLUSTER = new WeakSet();
+
+/** @param {string} reason */
+function refusedByCluster(reason) {
+  const error = new Refused(reason);
+  OF_CLUSTER.add(error);
+  return error;
+}
+
+/** @param {any} error */
+const isOfCluster = (error) => OF_CLUSTER.has(error) || error?.name === 'UnknownName';
+
 /** The node takes only valid text. @param {string} text */
 const toReason = (text) => Buffer.from(text.slice(0, 1 << 16)).toString();
 
@@ -83,7 +96,9 @@ function refusal(reason, own) {
   if (/^(no room for writes|paused|replaced): /.test(reason)) return new Unavailable(reason);
   const { error: name, detail, attributes } = objectIn(reason);
   if (typeof name !== 'string' || typeof detail !== 'string')
-    return new (reason.startsWith('not applied: ') ? CommandFailed : Refused)(reason);
+    return reason.startsWith('not applied: ')
+      ? new CommandFailed(reason)
+      : refusedByCluster(reason);
   return refusalOfKind(name, detail, own, objectIn(attributes ?? '{}'));
 }
 
@@ -142,12 +157,14 @@ module.exports = {
   Unavailable,
   Unknown,
   WorkflowExists,
+  isOfCluster,
   messageOf,
   nameByKeys,
   namesForClients,
   objectIn,
   refusal,
   refusalOfKind,
+  refusedByCluster,
   safeText,
   toReason,
 };

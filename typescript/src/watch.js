@@ -1,7 +1,7 @@
 // Follows a live query from node to node; see docs/write/live.md.
 
 const { setTimeout: sleep } = require('./builtins.js').timers;
-const { Refused, Unavailable, objectIn, refusalOfKind } = require('./errors.js');
+const { Unavailable, objectIn, refusalOfKind, refusedByCluster } = require('./errors.js');
 const { Events } = require('./events.js');
 const { parse } = require('./json.js');
 
@@ -127,11 +127,11 @@ class Watch {
     const { endpoints, timeoutMs } = this.#client;
     const { refusals } = this.#query.program;
     if (isFinal && kind) throw refusalOfKind(kind, text, refusals, attributes);
-    if (isFinal) throw new (outcome === 'refused' ? Refused : Unavailable)(text);
+    if (isFinal) throw outcome === 'refused' ? refusedByCluster(text) : new Unavailable(text);
     if (isRejected) this.#rejections.set(endpoint, text);
     // After a value, it can be a proxy's page for a failed node, or one old node behind that proxy.
     if (this.#rejections.size === endpoints.length && this.#index === undefined)
-      throw new Refused(text);
+      throw refusedByCluster(text);
     const now = performance.now();
     this.#deadline ??= now + Math.max(timeoutMs, LIMITS.failoverMs);
     // The watchers of a lost node must not return all at once.

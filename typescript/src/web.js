@@ -1,6 +1,6 @@
 // Lets browsers use some functions of a program; see docs/write/web.md.
 
-const { crypto } = require('./builtins.js');
+const { crypto, http } = require('./builtins.js');
 const errors = require('./errors.js');
 const { Handle } = require('./handle.js');
 const { isPlainObject, parse, stringify } = require('./json.js');
@@ -41,6 +41,14 @@ function webHandler(client, options) {
     throw new TypeError('trusted must have a function for each argument: { user: (request) => … }');
 
   const handles = functions.map((it) => Handle.expect(it, 'command', 'query'));
+  for (const { name, options } of handles) {
+    const unchecked = [options.trusted ?? []].flat().find((it) => !Object.hasOwn(trusted, it));
+    if (unchecked)
+      throw new TypeError(
+        `${name} trusts its argument ${unchecked}, and a browser could choose that: add trusted: { ${unchecked}: (request) => … }`,
+      );
+  }
+
   const routes = new Map(
     handles.map((it) => [`${it.kind === 'query' ? 'query' : 'call'}/${it.name}`, it]),
   );
@@ -179,7 +187,7 @@ async function live(client, query, args, recheck) {
   async function nextEvent() {
     if (!isNew && !failure) {
       if (!isWaiting) void awaitValue();
-      const beat = setTimeout(() => wake(), LIMITS.heartbeatMs);
+      const beat = setTimeout(() => wake(), checkedAt + LIMITS.heartbeatMs - performance.now());
       await new Promise((resolve) => (wake = () => resolve(undefined)));
       clearTimeout(beat);
     }
@@ -254,12 +262,13 @@ function answerTo(error) {
 function problemOf(error) {
   if (error instanceof BadRequest) {
     const { status, headers, message: detail } = error;
-    return { status, headers, body: { error: 'BadRequest', detail } };
+    const name = http.STATUS_CODES[status]?.replaceAll(' ', '');
+    return { status, headers, body: { error: name, detail } };
   }
 
   const isAny = (/** @type {Function[]} */ ...kinds) => kinds.some((it) => error instanceof it);
   const isPassing = isAny(errors.Unavailable, errors.Unknown, errors.Committed);
-  const isBug = isAny(errors.CommandFailed, errors.QueryFailed) || error?.name === 'UnknownName';
+  const isBug = isAny(errors.CommandFailed, errors.QueryFailed) || errors.isOfCluster(error);
   if (isAny(errors.Refused) && !isPassing && !isBug) return refusalOf(error);
 
   // These texts can have a stack, or the addresses of nodes.

@@ -26,7 +26,7 @@ const buy = app.command('buy', (tx, { user, fails }) => {
   if (fails) throw new Error('a secret of the server');
   return tx.one('INSERT INTO tickets (user) VALUES (?) RETURNING id, user', user);
 });
-const tickets = app.query('tickets', (db, { user, from = 0 }) =>
+const tickets = app.query('tickets', { trusted: ['user'] }, (db, { user, from = 0 }) =>
   db.all('SELECT id FROM tickets WHERE user = ? AND id >= ?', user, from),
 );
 app.command('refund', (tx) => tx.sql('DELETE FROM tickets'));
@@ -106,6 +106,25 @@ test('each visitor has its own rows and its own keys', async (t) => {
   assert.deepEqual(await (await send('query/tickets')).json(), [{ id: 1 }]);
   assert.deepEqual(await (await send('query/tickets?args={"from":2}')).json(), []);
   assert.equal(await (await send('query/tickets', LIVE)).text(), 'data: [{"id":1}]\n\n');
+});
+
+test('handler that would let a browser choose a trusted argument is refused', () => {
+  for (const trusted of [undefined, { userId: () => 1 }])
+    assert.throws(
+      () => webHandler({}, { functions: [tickets], trusted }),
+      /trusts its argument user/,
+    );
+});
+
+test('answer of another server is a failure, and its address stays hidden', async (t) => {
+  const other = await listen(() => new Response('', { status: 404 }), { port: 0 });
+  t.after(() => other.close());
+  const { send, post } = await serve(t, new AppClient(`127.0.0.1:${other.port}`));
+  for (const answer of [post('call/buy'), send('query/tickets'), send('query/tickets', LIVE)])
+    assert.deepEqual(await (await answer).json(), {
+      error: 'Failed',
+      detail: 'the service has failed',
+    });
 });
 
 test('bad request runs no function', async (t) => {

@@ -71,9 +71,10 @@ pub(super) enum Request {
     Switch { release: String, version: Version, waits: bool },
     /// Refuses if the web server of a release does not start.
     TryWeb { release: String },
-    /// Keeps the host from starting the web server of this release, until `AwaitWeb` or the end of the connection.
-    HoldWeb { release: String },
-    /// Waits for the web server of this release, or else of the node's version. Returns why it does not work.
+    /// Keeps the host from starting the web server of this release, until `AwaitWeb` names it.
+    /// Unless the hold `lasts`, it also ends with the connection.
+    HoldWeb { release: String, lasts: bool },
+    /// Waits for the web server of this release, or else for the present one. Returns why it does not work.
     AwaitWeb { release: Option<String> },
     /// Returns the [numbers](protocol::internal::functions::Functions) of this node.
     Functions,
@@ -128,6 +129,8 @@ pub(super) struct WebState {
     /// The checksum of the server's release, variables and endpoints. `None` if no server should run.
     pub(super) sum: Option<String>,
     pub(super) port: Option<u16>,
+    /// The server's release, if a lasting hold keeps it from following the cluster.
+    pub(super) kept: Option<String>,
     pub(super) condition: Condition,
     pub(super) token_problem: Option<String>,
 }

@@ -89,7 +89,7 @@ pub(crate) struct Deploy {
     /// Replace the cluster key. The tokens of clients go on for this time, such as 24h or 0s
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, conflicts_with_all = ["remove", "skip", "restore"])]
     new_key: Option<Duration>,
-    /// Switch although the dry run of the program objects; the log says who did it. Also forget what an earlier watch has found, and do not try the web server first
+    /// Switch although the dry run of the program objects; the log says who did it. Also forget what an earlier watch has found, and go on if the web server fails
     #[arg(long)]
     force: bool,
     /// Let the dry run object to each answer, row, timer, effect, workflow or schedule that differs, as the setting strict does

@@ -8,7 +8,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use protocol::keys::ClusterKeys;
 use protocol::machine::versions::Version;
 
@@ -182,16 +182,15 @@ impl Deployment<'_> {
     /// Gives the members their files, and restarts those that need it.
     fn update_members(&mut self, setups: &BTreeMap<String, Setup>) -> Result<()> {
         let cluster = self.cluster_with_leader()?;
-        let switches = self.has_other_release();
         let mut order: Vec<_> = (0..self.hosts.len())
             .filter(|at| self.hosts[*at].has_cluster() && !self.hosts[*at].leaves)
             .collect();
-        // A node that does not work may be repaired by this. The leadership moves only once.
+        // A node or a web server that does not work may be repaired by this. The leadership moves only once.
         order.sort_by_key(|at| {
             let host = &self.hosts[*at];
-            (host.facts.node.as_ref().map(|it| it.works), host.leads())
+            (host.facts.node.as_ref().map(|it| it.works), host.has_working_web(), host.leads())
         });
-        for at in order {
+        for (done, &at) in (1..).zip(&order) {
             let setup = &setups[&self.hosts[at].name];
             let restarts = self.hosts[at].facts.stamp.as_ref() != Some(&setup.stamp);
             if restarts && cluster.is_some() {
@@ -212,15 +211,7 @@ impl Deployment<'_> {
                     })?;
                 }
             }
-
-            // It has started again if its variables, its endpoints or Outrigger have changed. New code may repair it.
-            if host.has_working_web()
-                && let Some(problem) = host.await_web(None)?.filter(|_| !switches)
-            {
-                bail!(
-                    "{problem}\nNo further host was changed. Correct the cause, and deploy again."
-                );
-            }
+            self.check_restarted_web(at, &order[done..], setups)?;
         }
         self.await_members()
     }

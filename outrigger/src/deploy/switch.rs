@@ -107,6 +107,7 @@ impl Deployment<'_> {
     }
 
     pub(super) fn switch_and_watch(&mut self, mut before: Before) -> Result<()> {
+        let had_web = self.hosts.iter().any(Host::has_working_web);
         if self.has_other_release() {
             let present =
                 hosts::newest(&self.hosts).and_then(|it| it.version.zip(it.release.clone()));
@@ -121,7 +122,7 @@ impl Deployment<'_> {
         let old = before.old.filter(|(_, release)| *release != before.release);
         let of_web = self.replace_web()?;
         self.act_on(&of_web, old.clone())?;
-        self.watch(&before.numbers, old)?;
+        self.watch(&before.numbers, old, had_web)?;
         self.note(None)
     }
 
@@ -181,8 +182,8 @@ impl Deployment<'_> {
         }
     }
 
-    /// `old`: the version before, if there was a switch.
-    fn watch(&mut self, before: &Functions, old: Option<Deployed>) -> Result<()> {
+    /// `old`: the version before, if there was a switch. `had_web`: whether a web server has worked with that.
+    fn watch(&mut self, before: &Functions, old: Option<Deployed>, had_web: bool) -> Result<()> {
         let limit = self.project.settings.watch()?;
         if limit.is_zero() {
             return Ok(());
@@ -197,7 +198,12 @@ impl Deployment<'_> {
         say(&format!("Watching the functions for {}", humantime::format_duration(limit)));
         let web_ends = self.web_ends()?;
         let mut verdict = self.wait_for_verdict(before, start, limit, old.is_some())?;
-        verdict.failing.extend(self.web_failures(&web_ends)?);
+        // To wait for a web server must not delay the way back.
+        if !verdict.must_go_back {
+            let of_web = self.web_verdict(&web_ends)?;
+            verdict.must_go_back = had_web && of_web.must_go_back;
+            verdict.failing.extend(of_web.failing);
+        }
         verdict.notes.iter().for_each(|note| say(note));
         self.act_on(&verdict, old)
     }

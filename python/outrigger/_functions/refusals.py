@@ -31,8 +31,20 @@ def refusal(reason: str, scope: dict[str, Any]) -> Refused:
     except (msgspec.DecodeError, KeyError):  # It comes from the cluster.
         if reason.startswith(("no room for writes: ", "paused: ", "replaced: ")):
             return Unavailable(reason)
-        return (CommandFailed if reason.startswith("not applied: ") else Refused)(reason)
+        if reason.startswith("not applied: "):
+            return CommandFailed(reason)
+        return Refused(reason) if reason.startswith("too large: ") else _of_cluster(Refused(reason))
     return named_refusal(name, detail, scope, found.get("attributes", "{}"))
+
+
+def is_of_cluster(error: Exception) -> bool:
+    """Whether neither the program nor the request is to blame, as with a bad token. Such a refusal has no class."""
+    return "_outrigger_is_of_cluster" in vars(error)
+
+
+def _of_cluster(error: Refused) -> Refused:
+    vars(error)["_outrigger_is_of_cluster"] = True
+    return error
 
 
 def refusal_class(name: str, scope: dict[str, Any]) -> Any:
@@ -56,8 +68,8 @@ def named_refusal(name: str, detail: str, scope: dict[str, Any], attributes: str
 
     error: Refused = Exception.__new__(own, detail)  # Its `__init__` can have other parameters.
     vars(error)["_outrigger_has_travelled"] = True
-    if name == "UnknownName":  # It has no class, and the caller is not to blame.
-        vars(error)["_outrigger_is_unknown_name"] = True
+    if name == "UnknownName":
+        _of_cluster(error)
     for attribute, value in values.items():
         with contextlib.suppress(AttributeError):  # The class computes it in a property.
             object.__setattr__(error, attribute, value)

@@ -137,10 +137,11 @@ impl Agent {
             Request::Functions => return Ok(json!(node::functions()?)),
             Request::Run(arguments) => return Ok(json!(node::run_command(&arguments)?)),
             Request::TryWeb { release } => web::try_release(&self.unfinished, &release)?,
-            Request::HoldWeb { release } => {
+            Request::HoldWeb { release, lasts: false } => {
                 self.web_hold = None;
                 self.web_hold = Some(web::hold(&release)?);
             }
+            Request::HoldWeb { release, lasts: true } => web::hold_lastingly(&release)?,
             Request::AwaitWeb { release } => {
                 self.web_hold = None;
                 return Ok(json!(web::await_release(release.as_deref())));

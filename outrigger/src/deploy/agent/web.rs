@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail, ensure};
 
 use super::users::User;
-use super::web_keeper::{GRACE, HOLD, STATE, TOKEN, USER, Wanted};
+use super::web_keeper::{GRACE, HOLD, LASTING_HOLD, STATE, TOKEN, USER, Wanted};
 use super::{Unfinished, command, last_lines, locked, run, service, trees};
 use crate::base::ports::find_used_tcp;
 use crate::base::waiting::pause;
@@ -76,6 +76,11 @@ pub(super) fn hold(release: &str) -> Result<File> {
     Ok(file)
 }
 
+/// The same, until the next deployment of this release, or the next start of the service.
+pub(super) fn hold_lastingly(release: &str) -> Result<()> {
+    Ok(fs::write(LASTING_HOLD, release)?)
+}
+
 /// Starts the server of a release on a free port, and stops it again. Any answer counts, because it meets the old tables.
 pub(super) fn try_release(unfinished: &Mutex<Unfinished>, release: &str) -> Result<()> {
     let Some(mut wanted) = Wanted::of(release) else { return Ok(()) };
@@ -118,11 +123,15 @@ pub(super) fn try_release(unfinished: &Mutex<Unfinished>, release: &str) -> Resu
     )
 }
 
-/// Waits for the server of this release, or else of the node's version. Returns why it does not work.
+/// Waits for the server of this release, or else for the present one. Returns why it does not work.
 pub(super) fn await_release(release: Option<&str>) -> Option<String> {
+    if release.is_some() {
+        drop(fs::remove_file(LASTING_HOLD));
+    }
+
     let began = Instant::now();
     loop {
-        let release = release.map(str::to_owned).or_else(needed_release);
+        let release = release.map(str::to_owned).or_else(|| look()?.kept).or_else(needed_release);
         let wanted = release.as_deref().and_then(Wanted::of)?.sum();
         let state = look().filter(|state| state.sum.as_ref() == Some(&wanted));
         let condition = state.map(|state| state.condition).unwrap_or_default();
@@ -146,7 +155,7 @@ fn needed_release() -> Option<String> {
 
 /// For `status`. The node calls this, and may not read the server's output.
 pub(super) fn warning() -> Option<String> {
-    let Some(WebState { condition, token_problem, .. }) = look() else {
+    let Some(WebState { condition, kept, token_problem, .. }) = look() else {
         let is_wanted =
             is_installed() && needed_release().as_deref().and_then(Wanted::of).is_some();
         return is_wanted.then(|| {
@@ -157,6 +166,10 @@ pub(super) fn warning() -> Option<String> {
     let age = Duration::from_millis(protocol::wall_clock_ms().saturating_sub(condition.ended_ms));
     let recent_end = (age < REMEMBERED)
         .then(|| "has ended in the last five minutes, and was started again".to_owned());
-    let problem = condition.problem.or(token_problem).or(recent_end)?;
+    let outdated = kept.map(|_| {
+        "is still that of the previous version, because the new one has failed on another host"
+            .to_owned()
+    });
+    let problem = condition.problem.or(token_problem).or(outdated).or(recent_end)?;
     Some(format!("the web server {problem}. See `outrigger logs --remote`"))
 }

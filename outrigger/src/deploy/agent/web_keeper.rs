@@ -36,6 +36,8 @@ pub(super) const STATE: &str = "/run/outrigger-web/state.json";
 pub(super) const TOKEN: &str = "/run/outrigger-web/token";
 /// It names a release, and counts while it is locked.
 pub(super) const HOLD: &str = "/run/outrigger-web.hold";
+/// It names a release whose server has failed on another host.
+pub(super) const LASTING_HOLD: &str = "/run/outrigger-web/hold";
 
 pub(super) const GRACE: Duration = Duration::from_secs(10);
 const HEALTH_INTERVAL: Duration = Duration::from_secs(10);
@@ -165,6 +167,7 @@ fn keep(user: User, stops: &Receiver<()>) {
             server.replace(wanted.map(|it| it.launch(user, any, |_| ())));
         }
 
+        state.kept = follower.kept();
         let condition = server.tend();
         if let Some(problem) = condition.problem.as_ref().filter(|_| *condition != state.condition)
         {
@@ -191,28 +194,41 @@ struct Follower {
     doubts_until: Option<Instant>,
     /// The node's version, and its release.
     known: Option<(String, String)>,
+    /// Whether a lasting hold keeps it at an earlier version.
+    is_kept: bool,
 }
 
 impl Follower {
     fn new() -> Self {
-        Self { doubts_until: Some(Instant::now() + SILENCE_LIMIT), known: None }
+        Self { doubts_until: Some(Instant::now() + SILENCE_LIMIT), known: None, is_kept: false }
     }
 
     fn release(&mut self) -> Option<&str> {
         self.doubts_until.take_if(|end| Instant::now() >= *end || node::is_ready());
         let version = trees::needed_version().filter(|_| self.doubts_until.is_none());
 
+        self.is_kept = false;
         if self.known.as_ref().map(|(known, _)| known) != version.as_ref() {
             let release = version.as_deref().and_then(trees::release_of);
-            if self.known.is_none() || !release.as_deref().is_some_and(is_held) {
+            let successor = release.as_deref().filter(|_| self.known.is_some());
+            self.is_kept = successor.is_some_and(|release| names(LASTING_HOLD, release));
+            if !self.is_kept && !successor.is_some_and(is_held) {
                 self.known = version.zip(release);
             }
         }
         self.known.as_ref().map(|(_, release)| release.as_str())
     }
+
+    fn kept(&self) -> Option<String> {
+        self.known.clone().filter(|_| self.is_kept).map(|(_, release)| release)
+    }
+}
+
+fn names(file: &str, release: &str) -> bool {
+    fs::read_to_string(file).is_ok_and(|text| text == release)
 }
 
 fn is_held(release: &str) -> bool {
     let is_locked = File::open(HOLD).is_ok_and(|file| file.try_lock_shared().is_err());
-    is_locked && fs::read_to_string(HOLD).is_ok_and(|held| held == release)
+    is_locked && names(HOLD, release)
 }

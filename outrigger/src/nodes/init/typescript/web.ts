@@ -1,12 +1,13 @@
 // The web server. It keeps no state, so each host runs one. `outrigger dev --web` runs it here.
 
 import { readFileSync } from 'node:fs';
-import { AppClient, isMain, listen, type Sandbox, webHandler } from 'outrigger';
+import { AppClient, isMain, listen, webHandler } from 'outrigger';
 import { add, notes } from './app.ts';
 
 const page = readFileSync(new URL('index.html', import.meta.url), 'utf8');
 
-export function site(client: AppClient | Sandbox) {
+// Tests pass a `Sandbox` as the client.
+export function site(client: AppClient) {
   // Browsers may use only these functions, at /api/call/NAME and /api/query/NAME.
   const api = webHandler(client, { functions: [add, notes] });
 
