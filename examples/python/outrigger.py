@@ -2030,7 +2030,6 @@ class _Connection:
         kind = _http().HTTPSConnection if tls or url.scheme == "https" else _http().HTTPConnection
         self.http = kind(url.hostname or "", url.port or kind.default_port, timeout=min(wait, 2),
                          **({"context": tls} if tls else {}))
-        self.http.response_class = _response_class()
         self.usable_until = -math.inf
 
     def is_usable(self) -> bool:
@@ -2040,18 +2039,17 @@ class _Connection:
             selector.register(self.http.sock, selectors.EVENT_READ)
             return not selector.select(0)  # Readable: the other side has closed it.
 
-    def post(self, path: str, data: bytes, headers: dict[str, str], wait: float) -> Any:
+    def post(self, request: bytes, wait: float) -> Any:
         """Returns the status, the body and the index of the answer."""
         self.http.sock.settimeout(wait)
-        pieces: list[bytes] = []
-        self.http.send = pieces.append  # Sent one by one, the head and the body would wake the node twice.
-        self.http.request("POST", path, data, headers)
-        del self.http.send
         try:
-            self.http.sock.sendall(b"".join(pieces))
+            self.http.sock.sendall(request)  # Sent one by one, the head and the body would wake the node twice.
         except OSError:  # A server can answer before it has read the body.
             self.http.sock.settimeout(0.1)
-        with self.http.getresponse() as response:
+        with _response_class()(self.http.sock, method="POST") as response:
+            response.begin()
+            if response.will_close:
+                self.http.close()  # The response can still read.
             index = response.headers.get("Outrigger-Index", "")
             return response.status, response.read(), int(index) if index.isdecimal() else None
 
@@ -2076,9 +2074,23 @@ class _Node:
                 self.headers = {"Authorization": f"Bearer {_read_token(self.token_file)}"}
         return self.headers
 
+    def encode(self, route, wait, headers, body):
+        """Returns a request, which asks the node to answer a little before `wait` seconds are over.
+
+        `route` ends with `?` or `&`. To write the head with `http.client` would be a quarter of the client's work.
+        """
+        host = self.name if self.name.isascii() else self.name.encode("idna").decode()
+        headers = {**self.credentials(), "Host": host, "Accept-Encoding": "identity",
+                   "Content-Length": len(body), **headers}
+        lines = [f"POST {self.path}/v1/{route}timeout_ms={int(wait * 900) + 1} HTTP/1.1"]
+        lines += [f"{name}: {value}" for name, value in headers.items()]
+        if not "".join(lines).isprintable():
+            raise ValueError("the token must be the one line that `outrigger token` prints")
+        return "\r\n".join([*lines, "", ""]).encode() + body
+
     def post(self, route, data, headers, wait):
         """Sends a request once. Returns the result and its index, or raises `_Failure`."""
-        path, outcome = f"{self.path}/v1/{route}timeout_ms={int(wait * 900) + 1}", Refused
+        request, outcome = self.encode(route, wait, headers, data), Refused
         connection, status = None, 0
         try:
             while (connection := self.take_idle()) and not connection.is_usable():
@@ -2087,7 +2099,7 @@ class _Node:
                 connection = _Connection(self.url, wait, self.tls)
                 connection.http.connect()
             outcome = Unknown
-            status, answer, index = connection.post(path, data, {**self.credentials(), **headers}, wait)
+            status, answer, index = connection.post(request, wait)
         except (OSError, _http().HTTPException) as error:
             raise self.broken(error, outcome) from None
         finally:

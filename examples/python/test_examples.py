@@ -977,11 +977,10 @@ class Client(unittest.TestCase):
             outrigger.Client("http://a:secret@localhost:x")
 
     def test_interrupted_request_does_not_break_the_next(self) -> None:
-        for step in ["endheaders", "getresponse"]:
+        for method in ["socket.socket.sendall", "outrigger._response_class"]:
             client = self.client(SESSION, (200, "1"))
             self.server.handle_error = lambda *_: None
             client.submit("a")
-            method = f"http.client.HTTPConnection.{step}"
             with unittest.mock.patch(method, side_effect=KeyboardInterrupt):
                 self.assertRaises(KeyboardInterrupt, client.submit, "b")
             self.assertEqual((client.submit("c"), outrigger.time.now), ("1", 0))

@@ -19,7 +19,7 @@ import weakref
 from dataclasses import dataclass
 
 from .._base.errors import Committed, Refused, Unavailable, Unknown
-from .connection import Connection, request_to, until
+from .connection import Connection, until
 from .http import (  # type: ignore[attr-defined]
     _MANY_CLIENTS,
     _MAX_BODY_BYTES,
@@ -222,7 +222,7 @@ class AsyncLink:
         """Sends a request once. Returns the result, or raises `_Failure`."""
         call.stop_if_cancelled()
         wait = min(call.deadline - time.monotonic(), self._timeout / 3)
-        request, connection, status = request_to(node, route, wait, headers, data), None, 0
+        request, connection, status = node.encode(f"{route}?", wait, headers, data), None, 0
         try:
             while (connection := self._take_idle(node)) and not connection.is_usable():
                 connection.close()

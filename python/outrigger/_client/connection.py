@@ -47,17 +47,6 @@ def _tls(*_certificates: tuple[str, int]) -> ssl.SSLContext:
     return ssl.create_default_context()
 
 
-def request_to(node: _Node, route: str, wait: float, headers: dict[str, str], body: bytes) -> bytes:
-    """Asks the node to answer a little before `wait` seconds are over."""
-    host = node.name if node.name.isascii() else node.name.encode("idna").decode()
-    headers = {**node.credentials(), "Host": host, "Accept-Encoding": "identity", "Content-Length": str(len(body)), **headers}
-    lines = [f"POST {node.path}/v1/{route}?timeout_ms={int(wait * 900) + 1} HTTP/1.1",
-             *(f"{name}: {value}" for name, value in headers.items())]
-    if not all(it.isprintable() for it in lines):
-        raise ValueError("the token must be the one line that `outrigger token` prints")
-    return "\r\n".join([*lines, "", ""]).encode() + body
-
-
 async def until(deadline: float, future: asyncio.Future[T]) -> T:
     """Before Python 3.12, `asyncio.wait_for` can swallow a cancellation. It also needs a task."""
     def expire() -> None:

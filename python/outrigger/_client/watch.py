@@ -23,7 +23,7 @@ from .._base.errors import Refused, Unknown
 from .._functions.refusals import named_refusal
 from .._values.arguments import Function
 from .async_link import AsyncLink
-from .connection import CONNECT_SECONDS, READ_BYTES, address_of, connect, request_to
+from .connection import CONNECT_SECONDS, READ_BYTES, address_of, connect
 from .events import Event, Events, Response
 from .http import _MAX_BODY_BYTES, _TRY_AGAIN, _Link
 
@@ -66,8 +66,8 @@ class Watch:
         headers = {"Accept": "text/event-stream", "Connection": "close", "Content-Type": "application/json"}
         if self._index is not None:
             headers["Last-Event-ID"] = str(self._index)
-        route = f"query/{quote(self._function.name)}"
-        return *address_of(self._node), request_to(self._node, route, self.patience, headers, self._args)
+        route = f"query/{quote(self._function.name)}?"
+        return *address_of(self._node), self._node.encode(route, self.patience, headers, self._args)
 
     @property
     def patience(self) -> float:
