@@ -39,7 +39,7 @@ AUTHOR = (
 )
 OPERATOR = "operate/deploy operate/upgrade operate/rollback operate/watching operate/backups operate/restore"
 # Most words: of the pages for users, of one of them, and on each way.
-ALL_WORDS, PAGE_WORDS, WAY_WORDS = 84_000, 1_700, 8_000
+ALL_WORDS, PAGE_WORDS, WAY_WORDS = 80_000, 1_700, 8_000
 
 # An option of so many commands stands only once in the reference.
 SHARED_FROM = 15

@@ -1,4 +1,4 @@
-//! The text of `outrigger --help`: the commands, grouped by what one wants to do.
+//! The text of `outrigger --help`: the commands, grouped by what one wants to do. `-h` has only those of a first week.
 //!
 //! The line of a command is the first line of its own help, which man pages and completions show, too.
 
@@ -21,6 +21,15 @@ const GROUPS: [(&str, &str); 11] = [
     ("Install", "completions copy-self"),
 ];
 
+const FIRST_WEEK: [(&str, &str); 2] = [
+    ("Write and run a program", "init dev call query sql stop"),
+    ("Run it in production", "deploy status logs workflows pause rollback"),
+];
+const FIRST_NOTES: &str = "\
+For the cluster of `outrigger deploy`, add --remote in the project's directory.
+
+`outrigger --help` lists all commands, and `outrigger help COMMAND` explains one.";
+
 const NOTES: &str = "\
 `outrigger help COMMAND` explains a command, and `outrigger --version` names the release.
 
@@ -31,8 +40,17 @@ The program outrigger also contains raft, member and state-machine: `outrigger r
 
 /// Replaces the flat list of commands in the help of `outrigger`.
 pub(crate) fn with_groups(definition: Command) -> Command {
+    let short = list(&definition, &FIRST_WEEK) + FIRST_NOTES;
+    let long = list(&definition, &GROUPS) + NOTES;
+    definition
+        .help_template("{about-with-newline}\n{usage-heading} {usage}{after-help}")
+        .after_help(short)
+        .after_long_help(long)
+}
+
+fn list(definition: &Command, groups: &[(&str, &str)]) -> String {
     let mut text = String::new();
-    for (heading, names) in GROUPS {
+    for (heading, names) in groups {
         // Writing to a string cannot fail.
         let _ = writeln!(text, "{heading}:");
         for command in names.split(' ').filter_map(|name| definition.find_subcommand(name)) {
@@ -41,9 +59,7 @@ pub(crate) fn with_groups(definition: Command) -> Command {
         }
         text.push('\n');
     }
-    definition
-        .help_template("{about-with-newline}\n{usage-heading} {usage}{after-help}")
-        .after_help(text + NOTES)
+    text
 }
 
 /// Returns the commands of all groups.

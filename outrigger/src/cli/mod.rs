@@ -379,6 +379,14 @@ mod tests {
     }
 
     #[test]
+    fn short_help_has_a_dozen_commands_and_the_long_one_all() {
+        let mut definition = help::with_groups(definition());
+        let count = |help: String| help.lines().filter(|line| line.starts_with("  ")).count();
+        assert_eq!(count(definition.render_help().to_string()), 12);
+        assert_eq!(count(definition.render_long_help().to_string()), help::grouped().len());
+    }
+
+    #[test]
     fn each_command_stands_in_exactly_one_group_with_a_short_line() {
         let definition = definition();
         let visible = || definition.get_subcommands().filter(|command| !command.is_hide_set());
