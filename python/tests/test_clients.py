@@ -110,7 +110,7 @@ def test_route_of_the_shop_can_be_repeated(endpoint: str, monkeypatch: pytest.Mo
             asyncio.run(web.order("dee", "salt", "other"))
     # Found as an operator: a bad version gave only the status 422, which no alert saw.
     for kind, status in [(CommandFailed, 500), (QueryFailed, 500), (Unavailable, 503), (shop.SoldOut, 409), (Refused, 422)]:
-        assert asyncio.run(web.api.exception_handlers[Refused](None, kind("why"))).status_code == status
+        assert asyncio.run(web.api.exception_handlers[Refused](mock.Mock(), kind("why"))).status_code == status
 
 
 def test_sandbox_begins_with_an_export_and_runs_the_newer_migrations(endpoint: str, tmp_path_factory: pytest.TempPathFactory) -> None:
