@@ -37,7 +37,7 @@ from harness.run import REPOSITORY, Run, begin, count, fail, skip, until
 from harness.usage import memory_mb
 from shop import Caller
 
-sys.path.append(str(REPOSITORY / "python/tests"))
+sys.path += [str(REPOSITORY / "python"), str(REPOSITORY / "python/tests")]
 s3_server: Any = importlib.import_module("support.s3_server")
 
 DAY_S, DAYS_OF_MONTH, CLIENTS, PRICE, STOCK = 86_400, 30, 32, 3, 1_000_000
