@@ -49,6 +49,7 @@ class Reader(Project):
         (network.bin / "outrigger").symlink_to(self.executable)
         self.variables = os.environ | self.variables | {"no_proxy": "*"}
         self.hosts: dict[str, Host] = {}
+        self.first_code = self.read("app.py")
         self.bucket = dict(it.split("=", 1) for it in bucket(run, network).splitlines())
 
     def localize(self, text: str) -> str:
@@ -90,6 +91,10 @@ class Reader(Project):
         elif not self.type(command, shown):
             fail(f"`{command}` must succeed and show {shown}")
         self.run.say(command)
+
+        # As the page advises. Otherwise the next deployment would bring the version back.
+        if command.startswith("outrigger rollback"):
+            self.write("app.py", self.first_code)
 
     def type(self, command: str, shown: list[str]) -> bool:
         """Runs it in a shell, whose variables the next command gets."""
