@@ -321,8 +321,10 @@ class Year(Caller):
             if is_ours and late[name] > MOST_GROWTH * early[name]:
                 grown.append(name)
 
-        log_bytes = sum(
-            size for name, size in late.items() if re.match(r"raft/wal/.*: bytes", name)
+        # Day by day, because segments become spare files: the two are largest on different days.
+        log_bytes = max(
+            sum(size for name, size in day.items() if re.match(r"raft/wal/.*: bytes", name))
+            for day in self.days[(months - 1) * DAYS_OF_MONTH : months * DAYS_OF_MONTH]
         )
         if log_bytes > late["raft/snapshots/N.snapshot: bytes"] + LOG_SLACK_BYTES:
             grown.append("the log, beyond its share")
