@@ -7,11 +7,12 @@
 //! ```
 //!
 //! If a deployment was interrupted, the next run watches again with the same `before`. Then hours of calls can lie
-//! between the switch and `start`, and their failures count, too.
+//! between the switch and `start`. Their failures count, too, if no success has followed them, or if they were effects
+//! that are now given up.
 //!
 //! Each function gets [one finding](Conduct::finding), and the deployment fails if a function has begun to fail.
 //! A rollback cannot undo what the new version has written. So the cluster [goes back](Conduct::must_go_back) by itself
-//! only if a command or a query that has worked before now fails five times, and never succeeds.
+//! only if a command or a query that has worked before now fails five times, and has no success during the watch.
 
 use protocol::internal::functions::{Function, Functions, Kind};
 
@@ -29,7 +30,8 @@ pub(super) struct Moments<'a> {
 
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
-    /// The functions and web servers that have begun to fail. With any of them, the deployment fails.
+    /// The functions that have begun to fail. With any of them, the deployment fails.
+    /// The caller adds the web servers that fail, which the numbers of the functions do not show.
     pub(super) failing: Vec<Failing>,
     /// Whether `deploy` asks for a rollback. The cluster refuses that if a migration has run.
     pub(super) must_go_back: bool,
@@ -142,7 +144,7 @@ struct Conduct {
     failures_in_watch: u64,
     /// If it has failed between the switch and the watch: its present failures in a row, or its effects that
     /// were given up. These can include failures during the watch, so the two numbers are never added.
-    failures_since_switch: u64,
+    lasting_failures: u64,
     has_succeeded_since_switch: bool,
     /// Its timers, effects and workflows that have stopped since the switch, and wait for an operator.
     stopped_work: u64,
@@ -156,7 +158,7 @@ impl Conduct {
         // `troubled_ms` is the last time at which a call has failed, or an effect was given up.
         let has_failed_before_watch = start.troubled_ms > before.troubled_ms;
         let given_up = now.given_up.saturating_sub(before.given_up);
-        let failures_since_switch =
+        let lasting_failures =
             if has_failed_before_watch { now.failures_in_row.max(given_up) } else { 0 };
 
         // A node that restarts counts from zero, so each number can shrink. The calls that it has forgotten do not count.
@@ -166,14 +168,14 @@ impl Conduct {
             calls: now.counts.calls.saturating_sub(start.counts.calls),
             successes: successes(now).saturating_sub(successes(&start)),
             failures_in_watch: now.counts.failures.saturating_sub(start.counts.failures),
-            failures_since_switch,
+            lasting_failures,
             has_succeeded_since_switch: successes(now) > successes(&before),
             stopped_work: stopped_work(now).saturating_sub(stopped_work(&before)),
         }
     }
 
     fn failures(&self) -> u64 {
-        self.failures_in_watch.max(self.failures_since_switch)
+        self.failures_in_watch.max(self.lasting_failures)
     }
 
     /// The first rule that fits decides.
@@ -199,7 +201,8 @@ impl Conduct {
         // Other work waits for a corrected version, and an effect can fail because of its receiver.
         let has_clients = matches!(self.kind, Kind::Command | Kind::Query);
 
-        // A success may have come after the failures before the watch, so then these do not count.
+        // The numbers do not say in which order things happened before the watch. If that time has had a success,
+        // the function may have recovered, so only the failures during the watch count.
         let failures =
             if self.has_succeeded_since_switch { self.failures_in_watch } else { self.failures() };
 
