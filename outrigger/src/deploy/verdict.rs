@@ -117,6 +117,7 @@ enum Finding {
 #[derive(PartialEq)]
 enum Record {
     Worked,
+    /// It had failures and no success, or it ended with [`FAILURES_FOR_ROLLBACK`] failures in a row.
     Failed,
     /// It is new, or had neither a success nor a failure.
     Unknown,
