@@ -14,14 +14,14 @@
 //! | `backups` | keeps backups and archives, and restores them | `save`, `import-etcd`, and the flag `--load` |
 //! | `upgrade` | tries and brings in a new version or release | `upgrade`, `check`, `level` |
 //! | `supervisor` | looks after the processes on this machine | `kill`, `stop`, `start`, `add`, `logs`, `ps` |
-//! | `base` | | what all rooms use |
+//! | `os` | | what all rooms need from the operating system: files, ports, signals, the terminal |
 
 mod backups;
-mod base;
 mod cli;
 mod data;
 mod deploy;
 mod nodes;
+mod os;
 #[cfg(test)]
 #[path = "../../proof/tests/messages/recorded.rs"]
 mod recorded;
@@ -35,7 +35,7 @@ use std::time::Duration;
 
 use raft_client::command::LOCK_KEEPER;
 
-use self::base::{output, sweeper, variables};
+use self::os::{output, sweeper, variables};
 use self::supervisor::client;
 
 /// Runs the program that the first argument names.

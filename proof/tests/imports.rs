@@ -39,7 +39,7 @@ const LAYERS: [(&str, &str); 9] = [
         "error address access keys resolver trust sealing answers clients download store lib",
     ),
     ("replica", "notice machine replica=thread lib"),
-    ("outrigger", "base supervisor upgrade backups data nodes deploy cli lib main"),
+    ("outrigger", "os supervisor upgrade backups data nodes deploy cli lib main"),
 ];
 
 /// The rooms of `raft/src/api`, from the ground to the top.

@@ -15,7 +15,7 @@ use raft::archive::{Archive, Restored};
 use raft::internal::{WithResults, outcomes_after};
 use state_machine::internal::{Logged, PlannedEffect};
 
-use crate::base::output::eprint_line;
+use crate::os::output::eprint_line;
 
 fn find(archive: &Archive, last: u64) -> Result<Vec<LaterEffect>> {
     let mut all = BTreeMap::new();

@@ -18,8 +18,8 @@ use protocol::large_file::Paced;
 use protocol::settings::environment;
 use raft::archive::{Archive, ArchiveError, Catalogue, Shelf};
 
-use crate::base::error::usage;
-use crate::base::output::eprint_line;
+use crate::os::error::usage;
+use crate::os::output::eprint_line;
 
 pub(crate) const CREDENTIALS_VARIABLE: &str = "OUTRIGGER_ARCHIVE_CREDENTIALS";
 /// So many files are asked for at a time, because most are small.

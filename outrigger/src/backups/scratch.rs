@@ -26,12 +26,12 @@ use tempfile::TempDir;
 
 use crate::backups::succession::{self, Folders};
 use crate::backups::{later_effects, places};
-use crate::base::error::usage;
-use crate::base::output::eprint_line;
-use crate::base::waiting::runtime;
-use crate::base::{logs, sweeper};
+use crate::os::error::usage;
+use crate::os::output::eprint_line;
+use crate::os::waiting::runtime;
+use crate::os::{logs, sweeper};
 use crate::supervisor::children::signal_group;
-use crate::supervisor::readiness::CatchUp;
+use crate::supervisor::cluster_readiness::CatchUp;
 use crate::supervisor::{Bootstrap, FETCHED, NodeSettings, Programs};
 
 /// In the directory of the node or the cluster that loads it. `raft` removes it after the load.

@@ -16,8 +16,8 @@ use raft::internal::backups_in;
 use serde::{Deserialize, Serialize};
 
 use super::places;
-use crate::base::error::usage;
-use crate::base::output::eprint_line;
+use crate::os::error::usage;
+use crate::os::output::eprint_line;
 
 /// In the folder of the cluster that has ended.
 pub(crate) const NOTE: &str = "successor";

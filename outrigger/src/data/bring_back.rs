@@ -14,10 +14,10 @@ use state_machine::internal::{ReturningRows, RowRequest};
 use super::editor::{Editor, select};
 use crate::backups::save::SourceArgs;
 use crate::backups::scratch;
-use crate::base::output::{eprint_line, print_line};
-use crate::base::sweeper;
-use crate::base::waiting::runtime;
 use crate::data::export::{read_cluster, read_past};
+use crate::os::output::{eprint_line, print_line};
+use crate::os::sweeper;
+use crate::os::waiting::runtime;
 
 /// A terminal shows so many keys of each kind.
 const SHOWN_KEYS: usize = 20;

@@ -19,8 +19,8 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use crate::backups::save::Source;
-use crate::base::output::eprint_line;
-use crate::base::waiting::runtime;
+use crate::os::output::eprint_line;
+use crate::os::waiting::runtime;
 
 /// An edit is given up if no leader decides about it for so long.
 const PATIENCE: Duration = Duration::from_mins(2);

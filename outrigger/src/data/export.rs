@@ -23,10 +23,10 @@ use state_machine::internal::{ExportError, export};
 use crate::backups::places;
 use crate::backups::save::{Output, SourceArgs, is_standard_output, newest_snapshot_in};
 use crate::backups::scratch::{NeedsProgram, Scratch, without_program};
-use crate::base::error::usage;
-use crate::base::output::{eprint_line, print_line};
-use crate::base::sweeper;
-use crate::base::waiting::runtime;
+use crate::os::error::usage;
+use crate::os::output::{eprint_line, print_line};
+use crate::os::sweeper;
+use crate::os::waiting::runtime;
 use crate::supervisor::Programs;
 use crate::upgrade::take_snapshot;
 

@@ -9,10 +9,10 @@ use state_machine::internal::{Choices, Files, ImportTrial};
 
 use super::editor::{Editor, Progress, select};
 use crate::backups::save::SourceArgs;
-use crate::base::output::{eprint_line, print_line};
-use crate::base::sweeper;
-use crate::base::waiting::runtime;
 use crate::data::export::read_cluster;
+use crate::os::output::{eprint_line, print_line};
+use crate::os::sweeper;
+use crate::os::waiting::runtime;
 
 const TABLES: &str = "SELECT it.sql FROM sqlite_schema it JOIN pragma_table_list list USING (name) WHERE it.type = 'table' \
                       AND list.schema = 'main' AND list.type <> 'shadow' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB 'outrigger_*'";

@@ -26,10 +26,10 @@ use crate::backups::places::{find_archive, open_archive};
 use crate::backups::save::SourceArgs;
 use crate::backups::scratch::{self, Scratch};
 use crate::backups::succession::{self, Replaced};
-use crate::base::error::usage;
-use crate::base::output::{eprint_line, print_line};
-use crate::base::waiting::{pause, runtime};
 use crate::data::{self, RowChoice};
+use crate::os::error::usage;
+use crate::os::output::{eprint_line, print_line};
+use crate::os::waiting::{pause, runtime};
 use crate::supervisor::Programs;
 
 const QUESTIONS: [&str; 4] = ["get", "list", "query", "sql"];

@@ -18,8 +18,8 @@ use tokio::time::sleep;
 
 use super::editor::{Editor, select};
 use crate::backups::save::{Source, SourceArgs};
-use crate::base::output::{eprint_line, print_line};
-use crate::base::waiting::runtime;
+use crate::os::output::{eprint_line, print_line};
+use crate::os::waiting::runtime;
 
 /// A leader hands over before its turn if the other nodes have needed so long, because commands wait for the leader's tables.
 const LONG_PAUSE: Duration = Duration::from_millis(300);

@@ -11,7 +11,7 @@ use super::messages::{BucketAccess, Request};
 use super::setup::{self, Founding};
 use super::{Deployment, say};
 use crate::backups::succession::{self, Folder, Folders};
-use crate::base::waiting::pause;
+use crate::os::waiting::pause;
 
 /// An archive that has ended so recently may be that of a cluster that still runs.
 const RECENT_MS: u64 = 120_000;

@@ -12,7 +12,7 @@ use super::release::Files;
 use super::settings::{Listed, Settings};
 use super::ssh::{self, Connection, Unreachable};
 use super::{Deploy, say, this_user};
-use crate::base::error::usage;
+use crate::os::error::usage;
 
 const BATCH_BYTES: usize = 1 << 20;
 

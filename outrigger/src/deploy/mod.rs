@@ -55,11 +55,11 @@ use self::secrets::{Keys, Secrets};
 use self::settings::{Listed, Settings};
 use self::setup::Founding;
 use crate::backups::succession;
-use crate::base::error::usage;
-use crate::base::git;
-use crate::base::output::print;
-use crate::base::signals::StopSignals;
-use crate::base::waiting::runtime;
+use crate::os::error::usage;
+use crate::os::git;
+use crate::os::output::print;
+use crate::os::signals::StopSignals;
+use crate::os::waiting::runtime;
 
 /// Arguments of `outrigger deploy`.
 #[derive(Args, Debug)]
@@ -144,7 +144,7 @@ impl Deploy {
         if is_usual {
             remote::FLAG.to_owned()
         } else {
-            format!("{}={}", remote::FLAG, crate::base::shell::for_shell(&self.file))
+            format!("{}={}", remote::FLAG, crate::os::shell::for_shell(&self.file))
         }
     }
 }

@@ -15,8 +15,8 @@ use super::messages::Remote;
 use super::settings::{FILE, Listed, Settings};
 use super::setup::{DATA, EXECUTABLE};
 use super::{ssh, this_user};
-use crate::base::error::usage;
-use crate::base::output::eprint_line;
+use crate::os::error::usage;
+use crate::os::output::eprint_line;
 
 pub(super) const FLAG: &str = "--remote";
 /// Commands of `outrigger` itself that read and write no file of this machine.

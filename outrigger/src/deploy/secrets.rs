@@ -15,9 +15,9 @@ use protocol::text_file;
 use super::certificates::Authority;
 use super::env_file::{self, Value};
 use super::settings::{self, Settings};
-use crate::base::error::usage;
-use crate::base::git;
-use crate::base::variables::SECRETS_VARIABLE as VARIABLE;
+use crate::os::error::usage;
+use crate::os::git;
+use crate::os::variables::SECRETS_VARIABLE as VARIABLE;
 
 /// No variable with this start reaches the program.
 const OWN: &str = "OUTRIGGER_";

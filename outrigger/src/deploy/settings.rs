@@ -10,8 +10,8 @@ use anyhow::{Context, Result, bail, ensure};
 use protocol::text_file;
 use serde::Deserialize;
 
-use crate::base::error::usage;
-use crate::base::files;
+use crate::os::error::usage;
+use crate::os::files;
 use crate::supervisor::web::Web;
 
 pub(super) const FILE: &str = "outrigger.toml";

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use super::messages::{ANSWER_PREFIX, Failure, Request, SILENCE};
 use super::setup::AGENTS;
 use super::{executable, sum_of, this_user};
-use crate::base::waiting::pause;
+use crate::os::waiting::pause;
 
 const SCRIPT: &str = include_str!("connect.sh");
 /// `ssh` itself has failed.
@@ -49,7 +49,7 @@ pub(super) fn command() -> Command {
     if !io::stdin().is_terminal() {
         ssh.arg("-oBatchMode=yes");
     }
-    ssh.env_remove(crate::base::variables::SECRETS_VARIABLE);
+    ssh.env_remove(crate::os::variables::SECRETS_VARIABLE);
     ssh
 }
 

@@ -19,7 +19,7 @@ use super::release::Files;
 use super::secrets::Keys;
 use super::setup::{self, Place, Setup};
 use super::{Deployment, say, settings};
-use crate::base::waiting::pause;
+use crate::os::waiting::pause;
 
 const KEY_LIMIT: Duration = Duration::from_mins(2);
 const VOTER_LIMIT: Duration = Duration::from_secs(15);

@@ -13,7 +13,7 @@ use super::messages::Request;
 use super::setup::UNWATCHED;
 use super::verdict::{Moments, Verdict};
 use super::{Deployment, say};
-use crate::base::waiting::pause;
+use crate::os::waiting::pause;
 use crate::upgrade::deployed::Strictness;
 
 const INTERVAL: Duration = Duration::from_millis(500);

@@ -13,9 +13,9 @@ use protocol::text_file;
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
-use crate::base::files::real_path;
-use crate::base::ports::RAFT_OFFSET;
 use crate::nodes::dev_arguments::Dev;
+use crate::os::files::real_path;
+use crate::os::ports::RAFT_OFFSET;
 use crate::supervisor::{
     Bootstrap, NodeProvider, NodeSettings, Programs, STOP_GRACE, first_index_variable, lock, run,
 };

@@ -32,17 +32,17 @@ use self::output::Output;
 use self::site::Site;
 use self::versions::{FirstSwitch, upgrade_when_saved};
 use crate::backups::scratch::source_of_load;
-use crate::base::error::{CommandError, keeps_running};
-use crate::base::logs::{self, Follower};
-use crate::base::output::{as_warnings, print};
-use crate::base::ports::{self, HTTP_OFFSET, RAFT_OFFSET};
-use crate::base::shell::{invoked_as, with_paths};
-use crate::base::signals::StopSignals;
-use crate::base::waiting::{pause, runtime};
 use crate::nodes::cluster::{Cluster, LOG_FILE};
 use crate::nodes::dev_arguments::Dev;
+use crate::os::error::{CommandError, keeps_running};
+use crate::os::logs::{self, Follower};
+use crate::os::output::{as_warnings, print};
+use crate::os::ports::{self, HTTP_OFFSET, RAFT_OFFSET};
+use crate::os::shell::{invoked_as, with_paths};
+use crate::os::signals::StopSignals;
+use crate::os::waiting::{pause, runtime};
+use crate::supervisor::cluster_readiness::{Readiness, State};
 use crate::supervisor::control::{self, ControlError, Request, RunningSupervisor};
-use crate::supervisor::readiness::{Readiness, State};
 use crate::supervisor::{check_load, children, commands, create_directory, this_executable};
 
 /// Time between two looks at a cluster that starts.

@@ -11,9 +11,9 @@ use anyhow::{Result, anyhow, ensure};
 use clap::{Args, ValueEnum};
 use protocol::internal::system::RUNS_PROCESSES;
 
-use crate::base::files::real_path;
-use crate::base::output::print_line;
-use crate::base::shell::for_shell;
+use crate::os::files::real_path;
+use crate::os::output::print_line;
+use crate::os::shell::for_shell;
 
 /// The name of the app in the templates.
 const TEMPLATE_NAME: &str = "my-app";

@@ -28,10 +28,10 @@ use self::config::Config;
 use self::waiting::Waiting;
 use crate::backups::scratch::source_of_load;
 use crate::backups::succession::{self, Replaced};
-use crate::base::error::usage;
-use crate::base::files::real_path;
-use crate::base::output::print_line;
-use crate::base::ports;
+use crate::os::error::usage;
+use crate::os::files::real_path;
+use crate::os::output::print_line;
+use crate::os::ports;
 use crate::supervisor::control::{self, ControlError};
 use crate::supervisor::{
     self, Bootstrap, NodeProvider, NodeSettings, Programs, check_load, first_index_variable, lock,
@@ -158,7 +158,7 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
             bail!(
                 "the node in {place} is already running (process {pid}). To stop it: {} stop --data \
                  {place}",
-                crate::base::shell::invoked_as()
+                crate::os::shell::invoked_as()
             );
         }
         // Nodes of other users have other directories.

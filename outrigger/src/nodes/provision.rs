@@ -13,8 +13,8 @@ use clap::Args;
 use protocol::keys::{ClusterKeys, KeyFile};
 use tempfile::NamedTempFile;
 
-use crate::base::error::usage;
-use crate::base::output::print_line;
+use crate::os::error::usage;
+use crate::os::output::print_line;
 use crate::supervisor::commands::ClusterArgs;
 
 /// Arguments of `outrigger new-key`.
@@ -55,7 +55,7 @@ fn new_archive_key(file: &Path) -> Result<ExitCode> {
         older.transpose()?.unwrap_or_default().trim_start_matches('\u{feff}')
     );
     let write = || -> io::Result<()> {
-        let file = crate::base::files::real_path(file)?;
+        let file = crate::os::files::real_path(file)?;
         let directory = file.parent().unwrap_or(&file);
         let mut new = NamedTempFile::new_in(directory)?;
         new.write_all(text.as_bytes())?;

@@ -12,7 +12,7 @@ use raft_client::command::matches;
 use raft_client::internal::can_leave_default_node;
 use raft_client::{DEFAULT_ENDPOINT, KeyFile};
 
-use crate::base::output::eprint_line;
+use crate::os::output::eprint_line;
 use crate::supervisor::control::{self, ControlError};
 
 /// The client reads its nodes from this file, if nothing else names them.

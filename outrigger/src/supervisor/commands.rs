@@ -14,10 +14,10 @@ use protocol::settings::Program;
 use protocol::spelling::nearest;
 use raft_client::NodeStatus;
 
-use crate::base::logs::{self, Follower};
-use crate::base::output::print_line;
-use crate::base::shell::invoked_as;
-use crate::base::waiting::{pause, runtime};
+use crate::os::logs::{self, Follower};
+use crate::os::output::print_line;
+use crate::os::shell::invoked_as;
+use crate::os::waiting::{pause, runtime};
 use crate::supervisor::control::{
     self, ControlError, Description, ProcessState, Request, RunningSupervisor,
 };

@@ -26,9 +26,9 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
-use crate::base::files::real_path;
-use crate::base::logs;
-use crate::base::ports::RAFT_OFFSET;
+use crate::os::files::real_path;
+use crate::os::logs;
+use crate::os::ports::RAFT_OFFSET;
 
 /// Names of the sockets begin with this.
 const PREFIX: &str = "outrigger/";

@@ -9,17 +9,19 @@
 //! | [`control`] | requests from other terminals to a supervisor |
 //! | [`commands`] | `kill`, `stop`, `start`, `add`, `logs` and `ps`, which send such requests |
 //! | [`client`] | finds the cluster on this machine for a command of `raft-client` |
-//! | [`readiness`] | whether that cluster is ready, and why not |
+//! | [`cluster_readiness`] | whether that cluster is ready, and why not |
+//! | [`systemd`] | tells systemd how far the node is |
 //! | [`web`] | keeps the web server of a project running |
 
 pub(crate) mod children;
 pub(crate) mod client;
+pub(crate) mod cluster_readiness;
 pub(crate) mod commands;
 pub(crate) mod control;
 mod exit;
 mod node;
 mod process;
-pub(crate) mod readiness;
+pub(crate) mod systemd;
 pub(crate) mod web;
 
 use std::fs::File;
@@ -48,10 +50,9 @@ pub(crate) use node::{
 use process::Process;
 
 use self::control::{Asked, Description, NodeDescription, Request};
-use crate::base::files::real_path;
-use crate::base::notify;
-use crate::base::signals::StopSignals;
-use crate::base::waiting::runtime;
+use crate::os::files::real_path;
+use crate::os::signals::StopSignals;
+use crate::os::waiting::runtime;
 
 /// Time between two looks at the ready files of processes that have just started.
 const READY_INTERVAL: Duration = Duration::from_millis(10);
@@ -159,7 +160,7 @@ impl<P: NodeProvider> Supervisor<P> {
         let mut child_ended = signal(SignalKind::child())?;
         let mut stops = StopSignals::listen()?;
         children::adopt_orphans();
-        notify::send("STATUS=starting");
+        systemd::send("STATUS=starting");
         let mut was_ready = false;
         loop {
             let wake_at = self.step(Instant::now());
@@ -170,7 +171,7 @@ impl<P: NodeProvider> Supervisor<P> {
                 {
                     error!("{error}. Delete \"load\" in this file");
                 }
-                notify::send("READY=1\nSTATUS=the processes are running");
+                systemd::send("READY=1\nSTATUS=the processes are running");
                 if !self.provider.is_whole_cluster() {
                     info!("the node is running. {}", self.next_step());
                 }
@@ -239,7 +240,7 @@ impl<P: NodeProvider> Supervisor<P> {
 
     fn stop_all(&mut self) {
         if !self.is_stopping {
-            notify::send("STOPPING=1");
+            systemd::send("STOPPING=1");
             info!("stopping");
         }
         self.is_stopping = true;

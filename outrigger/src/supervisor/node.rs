@@ -20,9 +20,9 @@ use serde::{Deserialize, Serialize};
 use state_machine::bindings::executable;
 use state_machine::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, LOAD_VARIABLE};
 
-use crate::base::error::usage;
-use crate::base::logs;
-use crate::base::ports::RAFT_OFFSET;
+use crate::os::error::usage;
+use crate::os::logs;
+use crate::os::ports::RAFT_OFFSET;
 
 /// Settings of our allocator. Huge pages would take 7 to 30 MiB more in each process, and gain no
 /// speed.

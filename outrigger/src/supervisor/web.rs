@@ -13,8 +13,8 @@ use anyhow::{Result, ensure};
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use serde::{Deserialize, Serialize};
 
-use crate::base::ports::find_used_tcp;
-use crate::base::waiting::pause;
+use crate::os::ports::find_used_tcp;
+use crate::os::waiting::pause;
 
 /// What `AppClient` reads if it gets no endpoints.
 pub(crate) const ENDPOINTS_VARIABLE: &str = "OUTRIGGER_APP_ENDPOINTS";

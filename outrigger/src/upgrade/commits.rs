@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use super::nodes::{Change, Node};
 use super::objection::Objection;
-use crate::base::git;
-use crate::base::output::print;
+use crate::os::git;
+use crate::os::output::print;
 use crate::supervisor::control::Description;
 
 /// A node may have to start a version.

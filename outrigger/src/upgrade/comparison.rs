@@ -31,7 +31,7 @@ use super::snapshot::{client_of, take_snapshot};
 use super::trial::Trial;
 use super::waiting;
 use super::waiting::Pair;
-use crate::base::output::{as_warnings, print};
+use crate::os::output::{as_warnings, print};
 use crate::supervisor::control::Description;
 
 /// If the time runs out before this many, the trial has not passed.

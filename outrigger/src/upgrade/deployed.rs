@@ -10,8 +10,8 @@ use super::admission;
 use super::comparison::Terms;
 use super::nodes::Change;
 use super::switch::{self, Outcome};
+use crate::supervisor::cluster_readiness;
 use crate::supervisor::control::Description;
-use crate::supervisor::readiness;
 
 /// What the flags and the settings of `deploy` say about its dry run.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ pub(crate) struct Strictness {
 }
 
 async fn read(node: &Description) -> Result<Change> {
-    readiness::wait_for_starting(node).await;
+    cluster_readiness::wait_for_starting(node).await;
     Change::read(node).await?.context(
         "its node has no version of the program. `outrigger status --all --remote` says why",
     )

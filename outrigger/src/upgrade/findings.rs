@@ -23,7 +23,7 @@ use super::differences::one_line;
 use super::objection::Objection;
 use super::trial::Trial;
 use super::waiting;
-use crate::base::output::print;
+use crate::os::output::print;
 
 /// An entry that fails after this time has probably met its time limit.
 const HANGS: Duration = Duration::from_secs(1);

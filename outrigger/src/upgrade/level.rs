@@ -10,8 +10,8 @@ use anyhow::{Result, anyhow};
 use clap::{Args, ValueEnum};
 use raft::process::level_hold;
 
-use crate::base::error::usage;
-use crate::base::output::print;
+use crate::os::error::usage;
+use crate::os::output::print;
 use crate::supervisor::control;
 
 /// Arguments of `outrigger level`.

@@ -54,12 +54,12 @@ use self::switch::Outcome;
 use protocol::client::operator::{Operator, Request};
 use raft_client::Options;
 
-use crate::base::output::print;
-use crate::base::shell::{invoked_as, with_paths};
-use crate::base::waiting::runtime;
+use crate::os::output::print;
+use crate::os::shell::{invoked_as, with_paths};
+use crate::os::waiting::runtime;
+use crate::supervisor::cluster_readiness;
 use crate::supervisor::commands::ClusterArgs;
 use crate::supervisor::control::{Description, RunningSupervisor};
-use crate::supervisor::readiness;
 
 /// Longest time to wait for a node whose state machine does not catch up.
 const STALL_LIMIT: Duration = Duration::from_mins(2);
@@ -114,7 +114,7 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
             return probe::run(&found.description, upgrade.terms()).await.map(|()| ExitCode::SUCCESS);
         }
         // Otherwise they would count as broken, and their state would not be saved.
-        readiness::wait_for_starting(&found.description).await;
+        cluster_readiness::wait_for_starting(&found.description).await;
         let cluster = found.description.clone();
         let upgrading = async {
             if upgrade.program.is_empty() {

@@ -10,7 +10,7 @@ use raft_client::Options;
 
 use super::differences::commands;
 use super::nodes::{Change, unusable};
-use crate::base::output::print;
+use crate::os::output::print;
 use crate::supervisor::control::Description;
 
 /// Longest wait for the entry that names the operator.

@@ -15,7 +15,7 @@ use super::comparison;
 use super::nodes::Change;
 use super::objection::Objection;
 use super::trial::Trial;
-use crate::base::output::print;
+use crate::os::output::print;
 use crate::supervisor::control::Description;
 
 const ADVICE: &str = "If the steps have changed, keep the old way for the workflows that have passed this place: put the new steps under an `if` with the condition

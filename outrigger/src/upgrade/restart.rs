@@ -10,10 +10,10 @@ use tokio::time::sleep;
 
 use super::snapshot::{client_of, commit_index, take_snapshot};
 use super::{INTERVAL, STALL_LIMIT};
-use crate::base::output::print;
+use crate::os::output::print;
+use crate::supervisor::cluster_readiness::{self, CatchUp, PROGRAM_FAILS_AFTER, Problem};
 use crate::supervisor::commands;
 use crate::supervisor::control::{Description, NodeDescription, Request, RunningSupervisor};
-use crate::supervisor::readiness::{self, CatchUp, PROGRAM_FAILS_AFTER, Problem};
 
 const WITHOUT_SNAPSHOT: &str =
     "If the new program gives old commands the same results, use `upgrade --no-snapshot`.";
@@ -31,7 +31,7 @@ pub(super) async fn one_by_one(
     program: &[String],
     saves_state: bool,
 ) -> Result<()> {
-    let problems = readiness::problems(&found.description, 0).await;
+    let problems = cluster_readiness::problems(&found.description, 0).await;
     let voters: Vec<_> = problems.iter().filter(|problem| problem.votes).collect();
     if voters.len() > 1 || voters.iter().any(|voter| voter.node.is_none()) {
         let reasons: Vec<_> = voters.iter().map(|voter| voter.reason.as_str()).collect();
@@ -148,7 +148,7 @@ async fn wait_until_ready(
         if let Some(failure) = own.failure(None) {
             return Ok(Some(failure));
         }
-        let mut problems = readiness::problems(cluster, wanted).await.into_iter();
+        let mut problems = cluster_readiness::problems(cluster, wanted).await.into_iter();
         let Some(Problem { reason, .. }) = problems.find(|it| it.node == Some(node)) else {
             return Ok(None);
         };

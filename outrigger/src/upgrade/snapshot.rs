@@ -7,8 +7,8 @@ use protocol::wire::MAX_DEADLINE;
 use raft_client::{Client, Endpoint, Options};
 
 use super::{INTERVAL, STALL_LIMIT};
+use crate::supervisor::cluster_readiness::CatchUp;
 use crate::supervisor::control::{Description, NodeDescription};
-use crate::supervisor::readiness::CatchUp;
 
 /// An election, or a leader that is slow to answer, must not end an upgrade.
 const ELECTION_PATIENCE: Duration = Duration::from_secs(5);

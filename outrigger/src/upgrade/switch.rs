@@ -13,9 +13,9 @@ use tokio::task::JoinSet;
 
 use super::nodes::{self, Change, Kept, Node};
 use super::{INTERVAL, STALL_LIMIT};
-use crate::base::output::print;
+use crate::os::output::print;
+use crate::supervisor::cluster_readiness::CatchUp;
 use crate::supervisor::control::Description;
-use crate::supervisor::readiness::CatchUp;
 
 /// Time in which the nodes hear of each other's offers, and the leader writes the switch.
 const NEWS_TIME: Duration = Duration::from_secs(2);

@@ -26,7 +26,7 @@ const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 /// Modules that the filters of released versions can name, each with the modules that have its code.
 const SPLIT_MODULES: [(&str, &str); 7] = [
     ("outrigger::node", "outrigger::nodes::node"),
-    ("outrigger::notify", "outrigger::base::notify"),
+    ("outrigger::notify", "outrigger::supervisor::systemd"),
     ("raft::network", "raft::api raft::peer"),
     ("raft::api::server", "raft::api::rpc raft::api::calls raft::api::store raft::api::operator"),
     (

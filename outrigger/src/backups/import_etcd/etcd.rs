@@ -22,8 +22,8 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use crate::base::error::usage;
-use crate::base::waiting::runtime;
+use crate::os::error::usage;
+use crate::os::waiting::runtime;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const CALL_TIMEOUT: Duration = Duration::from_mins(2);

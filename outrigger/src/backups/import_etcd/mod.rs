@@ -33,9 +33,9 @@ use raft::wal::RealDisk;
 use state_machine::kv::{self, ImportedLease};
 
 use self::etcd::{Etcd, Source};
-use crate::base::error::usage;
-use crate::base::output::print;
-use crate::base::sweeper;
+use crate::os::error::usage;
+use crate::os::output::print;
+use crate::os::sweeper;
 
 /// Keys in one answer of the first pass, and of the second one.
 const PAGE_KEYS: i64 = 20_000;

@@ -8,9 +8,9 @@ use anyhow::{Result, anyhow};
 use tokio::sync::oneshot;
 
 use super::Save;
-use crate::base::output::eprint_line;
-use crate::base::signals::StopSignals;
-use crate::base::waiting::runtime;
+use crate::os::output::eprint_line;
+use crate::os::signals::StopSignals;
+use crate::os::waiting::runtime;
 
 const REASON: &str = "`save` was stopped by a signal before the backup was complete";
 

@@ -28,9 +28,9 @@ use self::output::Pipe;
 pub(crate) use self::output::{Output, is_standard_output};
 pub(crate) use self::source::{Source, SourceArgs, newest_snapshot_in};
 use crate::backups::scratch::NO_PROGRAM;
-use crate::base::error::usage;
-use crate::base::output::{eprint_line, print_line};
-use crate::base::shell::invoked_as;
+use crate::os::error::usage;
+use crate::os::output::{eprint_line, print_line};
+use crate::os::shell::invoked_as;
 
 /// Arguments of `outrigger save`.
 #[derive(Args, Debug)]

@@ -16,8 +16,8 @@ use tempfile::NamedTempFile;
 use tokio::process::Command;
 
 use crate::backups::places;
-use crate::base::sweeper;
-use crate::base::waiting::runtime;
+use crate::os::sweeper;
+use crate::os::waiting::runtime;
 
 const STANDARD_OUTPUT: [&str; 4] = ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"];
 /// The name of a backup begins with this until it is complete.

@@ -13,9 +13,9 @@ use raft::wal::RealDisk;
 
 use super::output::{PARTIAL, UNTRIED, is_standard_output};
 use super::{Save, Saved};
-use crate::base::error::{CommandError, usage};
-use crate::base::output::{eprint_line, print};
-use crate::base::waiting::pause;
+use crate::os::error::{CommandError, usage};
+use crate::os::output::{eprint_line, print};
+use crate::os::waiting::pause;
 use crate::supervisor::control::ControlError;
 
 /// A failed backup is repeated after this time at the latest.

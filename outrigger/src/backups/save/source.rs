@@ -22,9 +22,9 @@ use raft::snapshots::storage;
 use raft::wal::RealDisk;
 use raft_client::{Client, Credentials, Endpoint, KeyFile, MemberStatus, NodeStatus, Options};
 
-use crate::base::error::usage;
-use crate::base::output::eprint_line;
-use crate::base::waiting::runtime;
+use crate::os::error::usage;
+use crate::os::output::eprint_line;
+use crate::os::waiting::runtime;
 use crate::supervisor::client::named_token;
 use crate::supervisor::commands::ClusterArgs;
 use crate::supervisor::control::{ControlError, Description, NodeDescription};

@@ -16,8 +16,8 @@ use raft::wal::RealDisk;
 use state_machine::internal::SNAPSHOT_OF_TABLES;
 
 use crate::backups::scratch::NO_PROGRAM;
-use crate::base::sweeper;
-use crate::base::waiting::{pause, runtime};
+use crate::os::sweeper;
+use crate::os::waiting::{pause, runtime};
 use crate::supervisor::this_executable;
 use crate::upgrade::check::executable::Process;
 use crate::upgrade::trial::Trial;

@@ -10,8 +10,8 @@ use protocol::client::operator::Request;
 use super::interpreter::fits;
 use super::libraries::COMPLETE;
 use super::{node, trees, web};
-use crate::base::waiting::pause;
 use crate::deploy::setup::{LIBRARIES, STAMP_VARIABLE};
+use crate::os::waiting::pause;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 

@@ -14,10 +14,10 @@ use serde_json::Value;
 use super::interpreter::{fits, made_with};
 use super::users::User;
 use super::{PATH, Unfinished, command, last_lines, locked, run, trees};
-use crate::base::output::print;
 use crate::deploy::messages::{Libraries, Runtime};
 use crate::deploy::release::{NPMRC, PYTHON_PACKAGE, REQUIREMENTS};
 use crate::deploy::setup::LIBRARIES;
+use crate::os::output::print;
 
 const USER: &str = "outrigger-build";
 /// A virtual environment cannot be renamed, so this file says that it is complete.

@@ -39,8 +39,8 @@ pub(crate) use self::web_keeper::keep_web;
 use super::messages::{ANSWER_PREFIX, Facts, Failure, Request, SILENCE};
 use super::setup::UNWATCHED;
 use crate::backups::succession;
-use crate::base::output::print;
-use crate::base::waiting::pause;
+use crate::os::output::print;
+use crate::os::waiting::pause;
 
 const LOCK: &str = "/run/outrigger-deploy.lock";
 /// The agent of a deployment that was just killed needs a moment to end.

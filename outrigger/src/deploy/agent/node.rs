@@ -16,10 +16,10 @@ use raft_client::{Client, Options};
 use serde::de::DeserializeOwned;
 
 use super::{Unfinished, command, locked, run, service, trees};
-use crate::base::output::print;
-use crate::base::waiting::{pause, runtime};
 use crate::deploy::messages::Running;
 use crate::deploy::setup::{CURRENT, DATA, EXECUTABLE, NODE};
+use crate::os::output::print;
+use crate::os::waiting::{pause, runtime};
 use crate::supervisor::control::{self, ControlError, Description};
 use crate::upgrade::commits::Past;
 use crate::upgrade::deployed;

@@ -11,10 +11,10 @@ use protocol::internal::system::own_file;
 use protocol::keys::KEY_FILE;
 
 use super::{command, libraries, run, trees};
-use crate::base::waiting::pause;
 use crate::deploy::messages::Facts;
 use crate::deploy::setup::{self, DATA, EXECUTABLE, GROUP, STAMP_VARIABLE};
 use crate::deploy::sum_of;
+use crate::os::waiting::pause;
 
 const NAME: &str = "outrigger.service";
 const ALERTS: (&str, &str) =

@@ -10,11 +10,11 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use ignore::WalkBuilder;
 
 use super::run;
-use crate::base::files;
 use crate::deploy::messages::{Entry, Tree};
 use crate::deploy::release::{NPMRC, named_by};
 use crate::deploy::setup::{AGENTS, CURRENT, DATA, LIBRARIES, RELEASES, SCRIPT};
 use crate::deploy::sum_of;
+use crate::os::files;
 
 const UNFINISHED: &str = "new";
 

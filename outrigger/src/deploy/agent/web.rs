@@ -12,10 +12,10 @@ use anyhow::{Result, bail, ensure};
 use super::users::User;
 use super::web_keeper::{GRACE, HOLD, LASTING_HOLD, STATE, TOKEN, USER, Wanted};
 use super::{Unfinished, command, last_lines, locked, run, service, trees};
-use crate::base::ports::find_used_tcp;
-use crate::base::waiting::pause;
 use crate::deploy::messages::WebState;
 use crate::deploy::setup::{EXECUTABLE, WEB_UNIT};
+use crate::os::ports::find_used_tcp;
+use crate::os::waiting::pause;
 use crate::supervisor::web::{Condition, INTERVAL, SILENCE_LIMIT, Server};
 
 const NAME: &str = "outrigger-web.service";

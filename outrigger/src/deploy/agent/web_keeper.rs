@@ -16,14 +16,14 @@ use protocol::keys::KEY_FILE;
 
 use super::users::User;
 use super::{PATH, node, trees};
-use crate::base::output::print;
-use crate::base::signals::StopSignals;
-use crate::base::waiting::runtime;
 use crate::deploy::env_file::Value;
 use crate::deploy::messages::WebState;
 use crate::deploy::release::named_by;
 use crate::deploy::setup::{self, DATA, LIBRARIES, SCRIPT, variables_in};
 use crate::deploy::sum_of;
+use crate::os::output::print;
+use crate::os::signals::StopSignals;
+use crate::os::waiting::runtime;
 use crate::supervisor::web::{
     AUTHORITY_VARIABLE, ENDPOINTS_VARIABLE, INTERVAL, Launch, SILENCE_LIMIT, Server,
     TOKEN_VARIABLE, Web,

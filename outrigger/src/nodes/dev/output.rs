@@ -19,7 +19,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use protocol::compat::{ProgramLine, log_message};
 use protocol::settings::Program;
 
-use crate::base::logs::{self, Follower, ProgramOutput};
+use crate::os::logs::{self, Follower, ProgramOutput};
 
 /// Another thread logs standard error, so a line can come after the event that the process is ready.
 const LATE: Duration = Duration::from_millis(250);

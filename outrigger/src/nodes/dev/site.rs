@@ -13,9 +13,9 @@ use ignore::{DirEntry, WalkBuilder};
 use protocol::text_file;
 use serde::Deserialize;
 
-use crate::base::error::usage;
-use crate::base::output::print;
-use crate::base::ports::find_used_tcp;
+use crate::os::error::usage;
+use crate::os::output::print;
+use crate::os::ports::find_used_tcp;
 use crate::supervisor::web::{Condition, ENDPOINTS_VARIABLE, INTERVAL, Server, Web};
 
 const SETTINGS: &str = "outrigger.toml";

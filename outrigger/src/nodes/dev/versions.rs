@@ -10,11 +10,11 @@ use protocol::compat::{Fault, VersionRefusal};
 use protocol::machine::versions::Stage;
 use tokio::time::sleep;
 
-use crate::base::error::keeps_running;
-use crate::base::output::print;
-use crate::base::shell::{invoked_as, with_paths};
+use crate::os::error::keeps_running;
+use crate::os::output::print;
+use crate::os::shell::{invoked_as, with_paths};
+use crate::supervisor::cluster_readiness::State;
 use crate::supervisor::control::{Description, NodeDescription, Request, RunningSupervisor};
-use crate::supervisor::readiness::State;
 use crate::upgrade::nodes::{self, Node};
 use crate::upgrade::upgrade_saved;
 
@@ -194,7 +194,7 @@ mod tests {
 
     use super::*;
     use crate::recorded::sentence;
-    use crate::supervisor::readiness;
+    use crate::supervisor::cluster_readiness;
 
     /// It runs the cluster's version 1, and its files have the version `files`.
     fn node(files: u64, stage: Stage) -> Node {
@@ -202,7 +202,7 @@ mod tests {
             Offer { version: Version(files), recompute: false, by_operator: false, number: 0 };
         let (cluster, running) = (Some(Version(1)), Some(Version(1)));
         Node {
-            description: readiness::tests::node(Vec::new()),
+            description: cluster_readiness::tests::node(Vec::new()),
             status: raft_client::NodeStatus::default(),
             program: ProgramStatus { cluster, running, offer: Some(offer), stage },
             cannot_run: None,

@@ -19,9 +19,9 @@ use super::waiting::Waiting;
 use crate::backups::places::{self, CREDENTIALS_VARIABLE};
 use crate::backups::save::LAST_UPLOAD;
 use crate::backups::succession;
-use crate::base::error::usage;
-use crate::base::shell::invoked_as;
-use crate::base::waiting::pause;
+use crate::os::error::usage;
+use crate::os::shell::invoked_as;
+use crate::os::waiting::pause;
 use crate::supervisor::this_executable;
 
 /// The nodes keep this much of their log after a snapshot, so that the archive has no gap after an outage of its bucket.

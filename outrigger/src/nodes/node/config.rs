@@ -14,8 +14,8 @@ use protocol::settings::{
 };
 
 use super::Node;
-use crate::base::error::usage;
-use crate::base::variables;
+use crate::os::error::usage;
+use crate::os::variables;
 use crate::supervisor::{Bootstrap, NodeSettings};
 
 /// Keys for the arguments that are not flags.

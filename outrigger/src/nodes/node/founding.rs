@@ -13,9 +13,9 @@ use tracing::{info, warn};
 
 use super::others::{self, Answer};
 use super::waiting::Waiting;
-use crate::base::error::{CommandError, usage};
-use crate::base::signals::StopSignals;
-use crate::base::waiting::runtime;
+use crate::os::error::{CommandError, usage};
+use crate::os::signals::StopSignals;
+use crate::os::waiting::runtime;
 use crate::supervisor::{Bootstrap, NodeSettings};
 
 const INTERVAL: Duration = Duration::from_millis(500);

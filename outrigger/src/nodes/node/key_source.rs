@@ -15,8 +15,8 @@ use raft_client::{Client, Credentials, Endpoint, MemberStatus, Options};
 use tracing::{error, info, warn};
 
 use super::others::{self, Answer};
-use crate::base::error::usage;
-use crate::base::waiting::runtime;
+use crate::os::error::usage;
+use crate::os::waiting::runtime;
 use crate::supervisor::NodeSettings;
 
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -7,9 +7,9 @@ use anyhow::{Result, anyhow};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::sync::{mpsc, watch};
 
-use crate::base::notify;
-use crate::base::waiting::runtime;
+use crate::os::waiting::runtime;
 use crate::supervisor::control::{self, Asked, Description, Request};
+use crate::supervisor::systemd;
 
 /// Answers in place of the supervisor, from the first reason on, until it is dropped.
 pub(super) struct Waiting {
@@ -25,7 +25,7 @@ impl Waiting {
 
     /// `what` continues "the node waits for".
     pub(super) fn set(&mut self, what: &str) {
-        notify::send(&format!("STATUS=waiting for {what}"));
+        systemd::send(&format!("STATUS=waiting for {what}"));
         let description = Description {
             supervisor: std::process::id(),
             directory: self.directory.clone(),

@@ -26,8 +26,8 @@ use tarpc::context::Context;
 use tokio::runtime::Runtime;
 
 use super::trial::OWNER;
-use crate::base::logs;
-use crate::base::waiting::{pause, runtime};
+use crate::os::logs;
+use crate::os::waiting::{pause, runtime};
 use crate::supervisor::children::signal_group;
 use crate::upgrade::nodes::within;
 

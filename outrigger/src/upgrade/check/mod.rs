@@ -25,8 +25,8 @@ use protocol::compat::UnsupportedType;
 use protocol::text_file;
 use state_machine::machine::Machine as _;
 
-use crate::base::output::print_line;
-use crate::base::shell::invoked_as;
+use crate::os::output::print_line;
+use crate::os::shell::invoked_as;
 use crate::supervisor::Programs;
 use trial::{Answer, PAUSES_MIN, Subject, Trial, at_once, shown};
 

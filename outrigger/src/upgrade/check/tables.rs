@@ -22,7 +22,7 @@ use state_machine::machine::Machine as _;
 
 use super::trial::{Subject, Trial, log_of, shown};
 use super::{Check, EFFECTS, Step, TIMERS, step_at, write_commands};
-use crate::base::output::{as_warnings, print, print_line};
+use crate::os::output::{as_warnings, print, print_line};
 
 const REVERSED: &str = "the writes do the same if rows without ORDER BY come in reverse";
 /// The copies are compared after each entry for this long in all. Then comparing may take half of the time.

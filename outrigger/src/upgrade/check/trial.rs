@@ -22,8 +22,8 @@ use state_machine::register::Register;
 use tempfile::TempDir;
 
 use super::executable::Executable;
-use crate::base::sweeper;
-use crate::base::waiting::pause;
+use crate::os::sweeper;
+use crate::os::waiting::pause;
 use crate::supervisor::Programs;
 
 /// Begins the last line of a state with timers or effects.

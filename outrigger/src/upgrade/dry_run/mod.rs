@@ -28,7 +28,7 @@ use super::history::{History, Recorded};
 use super::nodes::{Change, Node};
 use super::objection::Objection;
 use super::waiting::Pair;
-use crate::base::output::print;
+use crate::os::output::print;
 use crate::supervisor::control::Description;
 
 /// The dry run begins about so many entries ago, if the node has a snapshot from then.

@@ -10,7 +10,7 @@ use protocol::machine::tables::Invocation;
 use raft::consensus::LogId;
 use state_machine::machine::Callers;
 
-use crate::base::output::print;
+use crate::os::output::print;
 use crate::upgrade::comparison::{Terms, show_new_warnings};
 use crate::upgrade::findings::{Findings, Subject};
 use crate::upgrade::history::{History, Recorded};

@@ -13,7 +13,7 @@ use raft::internal::backups_in;
 use super::backups::INTERVAL;
 use super::{Archiver, DEFAULT_EVERY};
 use crate::backups::save::Saved;
-use crate::base::waiting::pause;
+use crate::os::waiting::pause;
 
 /// A restore replays at most this many bytes of entries, or as many as its backup has.
 const REPLAY_BYTES: u64 = 1 << 30;

@@ -18,9 +18,9 @@ use crate::backups::places;
 use crate::backups::save::source::{self, Source};
 use crate::backups::save::{Save, Saved};
 use crate::backups::scratch::{NeedsProgram, Scratch, without_program};
-use crate::base::error::usage;
-use crate::base::output::{eprint_line, print};
-use crate::base::waiting::pause;
+use crate::os::error::usage;
+use crate::os::output::{eprint_line, print};
+use crate::os::waiting::pause;
 use crate::supervisor::Programs;
 
 /// Room for so many copies of the tables, beside a node. A trial has a backup, a snapshot and the tables.

@@ -5,8 +5,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use crate::base::output::eprint_line;
-use crate::base::waiting::pause;
+use crate::os::output::eprint_line;
+use crate::os::waiting::pause;
 
 /// The longest wait for that. Then the process exits, because its work can wait in a call that nothing interrupts.
 pub(crate) const LAST_UPLOAD: Duration = Duration::from_secs(5);

@@ -9,8 +9,8 @@ use raft::archive::{Collected, Link};
 
 use super::Archiver;
 use crate::backups::save::Save;
-use crate::base::output::eprint_line;
-use crate::base::waiting::pause;
+use crate::os::output::eprint_line;
+use crate::os::waiting::pause;
 
 const ASK_INTERVAL: Duration = Duration::from_millis(250);
 /// A file is written after this time, or at this size.

@@ -36,9 +36,9 @@ pub(super) use self::of_node::run_while_leading;
 use self::target::Target;
 use super::Save;
 use crate::backups::places;
-use crate::base::error::usage;
-use crate::base::output::{eprint_line, print};
-use crate::base::waiting::pause;
+use crate::os::error::usage;
+use crate::os::output::{eprint_line, print};
+use crate::os::waiting::pause;
 
 pub(super) const DEFAULT_EVERY: Duration = Duration::from_hours(1);
 /// A bucket bills each backup, so they also follow the growth of the log. It is listed as seldom.

@@ -12,7 +12,7 @@ use anyhow::{Context, Result};
 use raft_client::Client;
 
 use crate::backups::save::Save;
-use crate::base::waiting::{pause, runtime};
+use crate::os::waiting::{pause, runtime};
 
 const INTERVAL: Duration = Duration::from_millis(250);
 /// It goes on for this long without a leader, because its node may be elected again.

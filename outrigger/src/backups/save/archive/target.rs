@@ -17,9 +17,9 @@ use super::retention::Rule;
 use crate::backups::places;
 use crate::backups::save::output::{Output, Pipe};
 use crate::backups::save::{Save, schedule};
-use crate::base::error::usage;
-use crate::base::output::eprint_line;
-use crate::base::sweeper;
+use crate::os::error::usage;
+use crate::os::output::eprint_line;
+use crate::os::sweeper;
 
 pub(super) struct Target {
     /// With a pipe: a temporary one, with the files that the next trial needs. With a bucket: one for the file that is sent.

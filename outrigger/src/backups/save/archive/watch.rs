@@ -11,8 +11,8 @@ use raft::internal::backups_in;
 use super::retention::{self, CLAIM};
 use super::{Archiver, NEIGHBOUR_INTERVAL, NOTE_INTERVAL};
 use crate::backups::succession::{self, NOTE, STOPPED};
-use crate::base::output::eprint_line;
-use crate::base::waiting::pause;
+use crate::os::output::eprint_line;
+use crate::os::waiting::pause;
 
 const INTERVAL: Duration = Duration::from_mins(1);
 /// Effects wait about as long as these take. A bucket that stays down is then asked at the usual interval.

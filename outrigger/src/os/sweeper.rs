@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::base::signals::StopSignals;
-use crate::base::waiting::{pause, runtime};
+use crate::os::signals::StopSignals;
+use crate::os::waiting::{pause, runtime};
 
 /// This program is the sweeper if it is started under this name. `pkill outrigger` misses it.
 pub(crate) const NAME: &str = "temp-sweeper";

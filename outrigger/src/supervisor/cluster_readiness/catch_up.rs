@@ -9,7 +9,7 @@ use protocol::compat::MachineState;
 use protocol::wire::MAX_DEADLINE;
 use raft_client::NodeStatus;
 
-use crate::base::output::eprint_line;
+use crate::os::output::eprint_line;
 
 /// Time before the first line about a node, and between two lines.
 const SHOW_INTERVAL: Duration = Duration::from_secs(3);

@@ -1,4 +1,4 @@
-//! What all commands use.
+//! What all commands need from the operating system.
 //!
 //! | module | content |
 //! |---|---|
@@ -7,14 +7,13 @@
 //! | [`files`], [`logs`] | the durable replacement of a file; log files that grow |
 //! | [`git`] | what git knows about a project |
 //! | [`sweeper`] | removes temporary files, also after a kill |
-//! | [`ports`], [`signals`], [`notify`] | ports in use; signals; messages to systemd |
+//! | [`ports`], [`signals`] | ports in use; signals |
 //! | [`waiting`] | pauses, and the runtime of a command |
 
 pub(crate) mod error;
 pub(crate) mod files;
 pub(crate) mod git;
 pub(crate) mod logs;
-pub(crate) mod notify;
 pub(crate) mod output;
 pub(crate) mod ports;
 pub(crate) mod shell;
