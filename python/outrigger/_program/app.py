@@ -363,8 +363,11 @@ class App:
 
     def _run(self, request: Request, requests: IO[bytes], answers: IO[bytes], report: Report) -> None:
         run = Conversation(request, requests, answers, report)
-        with money.strictness(bool(self._edition)):
+        strictness = money.set_strictness(bool(self._edition))
+        try:
             run.finish(lambda: self._call(request, run.asks, run.note_time))
+        finally:
+            money.reset_strictness(strictness)
 
     def _call(self, request: Request, ask: Asks | Callable[[dict[str, Any]], Any],
               note_time: Callable[[], None] = lambda: None) -> bytes:

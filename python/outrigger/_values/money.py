@@ -46,6 +46,10 @@ def is_strict() -> bool:
     return _is_strict.get()
 
 
+# For the path of each call, where `strictness` would cost a fortieth of a short command.
+set_strictness, reset_strictness = _is_strict.set, _is_strict.reset
+
+
 def warn(problem: str) -> None:
     if _is_strict.get():
         raise TypeError(problem)

@@ -158,10 +158,7 @@ impl<'a, M: Manner> Step<'a, M> {
             workflows::begin(&self.tables.sql, self.tables.cluster, self.tables.proofs.version)?;
         }
         if self.tables.level >= EDITIONS_LEVEL {
-            editions::follow(&self.tables.sql, self.tables.declaration.edition)?;
-            if self.tables.level >= ORIGINS_LEVEL && !self.tables.sql.has_origins() {
-                origins::begin(&self.tables.sql, self.index, &self.tables.declaration)?;
-            }
+            self.follow_facts()?;
             self.follow_pauses(edit.as_ref())?;
         }
         self.budget.is_for_replays = edit.is_none() && event == Some(Event::default());
@@ -201,13 +198,30 @@ impl<'a, M: Manner> Step<'a, M> {
         Ok((result, self.writes.digest()))
     }
 
-    /// Only the batch says what is paused: the log may have paused a function again after the `resume` in this entry.
-    fn follow_pauses(&mut self, edit: Option<&Edit>) -> rusqlite::Result<()> {
-        let Tables { sql, paused, storage, holds_effects, time_ms: last_ms, .. } =
-            &mut *self.tables;
+    /// Notes the edition of the program, and whether effects are held.
+    fn follow_facts(&self) -> rusqlite::Result<()> {
+        let Tables { sql, level, declaration, holds_effects, time_ms: last_ms, .. } = &*self.tables;
+
+        // Both rarely change, and each statement here costs each command.
+        let unchanged =
+            "SELECT 1 FROM outrigger_facts WHERE edition IS ? AND (held_ms IS NOT NULL) = ?";
+        if sql.has_origins() && sql.own(unchanged)?.exists((declaration.edition, holds_effects))? {
+            return Ok(());
+        }
+
+        editions::follow(sql, declaration.edition)?;
+        if *level >= ORIGINS_LEVEL && !sql.has_origins() {
+            origins::begin(sql, self.index, declaration)?;
+        }
         if sql.has_origins() {
             pauses::follow_hold(sql, *holds_effects, *last_ms, self.time_ms)?;
         }
+        Ok(())
+    }
+
+    /// Only the batch says what is paused: the log may have paused a function again after the `resume` in this entry.
+    fn follow_pauses(&mut self, edit: Option<&Edit>) -> rusqlite::Result<()> {
+        let Tables { sql, paused, storage, .. } = &mut *self.tables;
         if let Some(Edit::Resume { function, since_ms, .. }) = edit {
             pauses::give_time_back(sql, function.as_deref(), *since_ms, self.time_ms)?;
         }

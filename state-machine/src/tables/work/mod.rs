@@ -446,6 +446,11 @@ pub(super) fn list(sql: &Sql, cluster: u128, selection: &Selection) -> Result<Li
     }
     listing.failed_count =
         count("SELECT count(*) FROM outrigger_work WHERE failed_entry IS NOT NULL")?;
+    // SQLite compiles a statement again whenever its LIMIT is bound.
+    if listing.failed_count == 0 {
+        return Ok(listing);
+    }
+
     let failed = "SELECT * FROM outrigger_work WHERE failed_entry IS NOT NULL AND (?1 IS NULL OR (entry, number) = (?1, ?2)) \
                   ORDER BY failed_entry, entry, number LIMIT ?3";
     let only = selection.only.as_deref().map(|id| Position::of(id).map_or([-1; 2], key));
