@@ -115,6 +115,8 @@ class Year(Caller):
         ).parent
         compileall.compile_dir(packages, quiet=1)
         os.environ["PYTHONPATH"] = str(packages)
+        # The allocator would keep 5 to 15 MB of freed memory, by chance. That is more than all that `raft` uses.
+        os.environ["MIMALLOC_PURGE_DELAY"] = "0"
 
         flags = [*self.start_bucket(), "--state-machine-flags=--max-growth-mib=32"]
         for node in filter(lambda node: node.has_small_disk, self.cluster.nodes):
