@@ -39,6 +39,7 @@ import heapq
 import importlib
 import importlib.util
 import inspect
+import io
 import itertools
 import json
 import marshal
@@ -46,6 +47,7 @@ import math
 import os
 import random
 import re
+import select
 import selectors
 import signal
 import sys
@@ -1854,24 +1856,27 @@ class _Places:
 
     def __init__(self, count: int) -> None:
         self.count, self.lock = count, threading.Lock()
-        self.queue: list[threading.Event] = []  # The first `count` have a place.
+        self.queue: list[object] = []  # The first `count` have a place. Each other one is an `Event`.
 
     @contextlib.contextmanager
     def take(self, deadline: float, error: type[Exception]) -> Iterator[None]:
-        turn = threading.Event()
+        turn = object()
         try:
             with self.lock:
+                if len(self.queue) >= self.count:
+                    turn = threading.Event()
                 self.queue.append(turn)
-                if len(self.queue) <= self.count:
-                    turn.set()
-            if not turn.wait(deadline - time.monotonic()):
+            if isinstance(turn, threading.Event) and not turn.wait(deadline - time.monotonic()):
                 error = Unavailable if error is Refused else error
                 raise error("not sent: earlier requests have no answer yet")
             yield
         finally:
-            with self.lock, contextlib.suppress(ValueError, IndexError):
-                self.queue.remove(turn)
-                self.queue[self.count - 1].set()
+            with self.lock:
+                if turn in self.queue:
+                    self.queue.remove(turn)
+                for last in self.queue[self.count - 1:self.count]:
+                    if isinstance(last, threading.Event):
+                        last.set()
 
 
 class _Link:
@@ -2001,26 +2006,26 @@ def _http() -> Any:
     return importlib.import_module("http.client")
 
 
-# The head of a node's answer when all is well. `http.client` reads any other head.
+# The head of a node's answer when all is well. `http.client` would read it with the parser for mails.
 _USUAL_HEAD = re.compile(
     rb"HTTP/1\.1 200 OK\r\n(?:(?:content-length: (?P<length>\d{1,9})|outrigger-index: (?P<index>\d+)"
     rb"|(?:content-type|x-content-type-options|cache-control|date): [^\r\n]*)\r\n)+\r\n")
 
 
-@functools.cache
-def _response_class() -> Any:
-    class Response(_http().HTTPResponse):  # type: ignore[misc]
-        def begin(self) -> None:
-            """`http.client` reads a head with the parser for mails, which would be half of the client's work."""
-            head = _USUAL_HEAD.match(self.fp.peek())
-            if not (head and head["length"] and head["index"]):
-                super().begin()
-                return
-            self.fp.read(head.end())
-            self.status, self.length, self.chunked, self.will_close = 200, int(head["length"]), False, False
-            self.headers = {"Outrigger-Index": head["index"].decode()}
+class _Resumed(io.RawIOBase):
+    """A socket for `http.client`, from which the beginning of an answer was already read."""
 
-    return Response
+    def __init__(self, beginning: bytes, sock: Any) -> None:
+        self._beginning, self._sock = io.BytesIO(beginning), sock
+
+    def makefile(self, _mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        return self._beginning.readinto(buffer) or self._sock.recv_into(buffer)
 
 
 class _Connection:
@@ -2035,23 +2040,42 @@ class _Connection:
     def is_usable(self) -> bool:
         if time.monotonic() >= self.usable_until or not self.http.sock:
             return False
-        with getattr(selectors, "PollSelector", selectors.DefaultSelector)() as selector:  # One system call, not four.
-            selector.register(self.http.sock, selectors.EVENT_READ)
-            return not selector.select(0)  # Readable: the other side has closed it.
+        # If it is readable, the other side has closed it. On Linux, `select` fails for a process with many files.
+        if not hasattr(select, "poll"):
+            return not select.select([self.http.sock], [], [], 0)[0]
+        poll = select.poll()
+        poll.register(self.http.sock, select.POLLIN)
+        return not poll.poll(0)
 
     def post(self, request: bytes, wait: float) -> Any:
         """Returns the status, the body and the index of the answer."""
-        self.http.sock.settimeout(wait)
+        sock = self.http.sock
+        if sock.gettimeout() != wait:
+            sock.settimeout(wait)
         try:
-            self.http.sock.sendall(request)  # Sent one by one, the head and the body would wake the node twice.
+            sock.sendall(request)  # Sent one by one, the head and the body would wake the node twice.
         except OSError:  # A server can answer before it has read the body.
-            self.http.sock.settimeout(0.1)
-        with _response_class()(self.http.sock, method="POST") as response:
+            sock.settimeout(0.1)
+
+        # For the usual answer, `http.client` would be half of the client's work.
+        beginning = sock.recv(1 << 14)
+        head = _USUAL_HEAD.match(beginning)
+        if head and head["length"] and head["index"]:
+            length = int(head["length"])
+            body = beginning[head.end():]
+            if len(body) != length:
+                body = _Resumed(body, sock).makefile("rb").read(length)
+            if len(body) != length:
+                raise _http().IncompleteRead(body, length - len(body))
+            return 200, body, int(head["index"])
+
+        with _http().HTTPResponse(_Resumed(beginning, sock), method="POST") as response:
             response.begin()
+            body = response.read()
             if response.will_close:
-                self.http.close()  # The response can still read.
+                self.http.close()
             index = response.headers.get("Outrigger-Index", "")
-            return response.status, response.read(), int(index) if index.isdecimal() else None
+            return response.status, body, int(index) if index.isdecimal() else None
 
 
 class _Node:

@@ -977,7 +977,7 @@ class Client(unittest.TestCase):
             outrigger.Client("http://a:secret@localhost:x")
 
     def test_interrupted_request_does_not_break_the_next(self) -> None:
-        for method in ["socket.socket.sendall", "outrigger._response_class"]:
+        for method in ["socket.socket.sendall", "socket.socket.recv"]:
             client = self.client(SESSION, (200, "1"))
             self.server.handle_error = lambda *_: None
             client.submit("a")

@@ -122,6 +122,8 @@ class Function:
         self.renamed_classes = {*self._renamed_in_args, *in_result}
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        if not kwargs and len(args) == len(self.positional) == len(self.types):  # `inspect` is slow.
+            return dict(zip(self.positional, args))
         return self.by_stable_names(self._signature.bind(*args, **kwargs).arguments)
 
     def by_stable_names(self, kwargs: dict[str, Any]) -> dict[str, Any]:
