@@ -217,6 +217,8 @@ impl Writer {
         let mut mailbox = self.shared.mailbox();
         if !mailbox.ended {
             mailbox.requests.extend(requests);
+            // Otherwise the thread would wake up, only to wait for this lock.
+            drop(mailbox);
             self.shared.filled.notify_one();
         }
     }
