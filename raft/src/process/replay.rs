@@ -33,7 +33,7 @@ use crate::settings::Config;
 
 /// Makes the node a scratch node. Its queries have this time, in milliseconds since 1970.
 #[doc(hidden)]
-pub const SCRATCH_VARIABLE: &str = "STARTED_AS_OUTRIGGER_SCRATCH";
+pub const SCRATCH_VARIABLE: &str = protocol::internal::SCRATCH_VARIABLE;
 
 pub(super) fn scratch_time_ms() -> Option<u64> {
     std::env::var(SCRATCH_VARIABLE).ok()?.parse().ok()

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 
+use protocol::internal::SCRATCH_VARIABLE;
 use protocol::internal::system::punch_hole;
 use protocol::large_file::{self, Paced};
 use protocol::machine::versions::LOADED_LINK;
@@ -56,7 +57,8 @@ impl Read for Pinned {
             Self::Read(stream) => Ok(stream),
             Self::Rows(vacuum, database) => match vacuum.finish() {
                 Ok(copy) => {
-                    let is_kept = keep_for_jump(&copy);
+                    let will_jump = std::env::var_os(SCRATCH_VARIABLE).is_none();
+                    let is_kept = keep_for_jump(&copy, will_jump, free_bytes(&copy.path));
                     let file = ReadOnce { is_kept, ..ReadOnce::of(&copy) };
                     Ok(Box::new(Checked::new(file).chain(KIND)) as Stream)
                 }
@@ -111,16 +113,20 @@ impl Read for ReadOnce {
 }
 
 /// Returns whether the copy is now also [`FOR_JUMP`].
-fn keep_for_jump(copy: &Temporary) -> bool {
+/// A scratch node loads a cluster, too, but never jumps.
+fn keep_for_jump(copy: &Temporary, will_jump: bool, free_bytes: Option<u64>) -> bool {
     // The copy is in `machine/tables`.
     let link = copy.path.ancestors().nth(3).map(|node| node.join("raft").join(LOADED_LINK));
-    if !link.is_some_and(|link| link.is_symlink()) {
-        return false;
-    }
+    let is_loading = link.is_some_and(|link| link.is_symlink());
 
-    let kept = copy.path.with_file_name(FOR_JUMP);
-    drop(fs::remove_file(&kept));
-    fs::hard_link(&copy.path, kept).is_ok()
+    // The snapshot would otherwise grow into the room that the copy gives back.
+    let needed_bytes = copy.file.metadata().map_or(u64::MAX, |file| 2 * file.len());
+    let has_room = free_bytes.is_some_and(|free| free >= needed_bytes);
+
+    is_loading
+        && will_jump
+        && has_room
+        && fs::hard_link(&copy.path, copy.path.with_file_name(FOR_JUMP)).is_ok()
 }
 
 pub(super) fn remove_temporary(directory: &Path) {
@@ -194,6 +200,9 @@ impl Storage {
         if self.pages.is_none() {
             return self.pin(Box::new(snapshot_of_pages));
         }
+        // It is that of an older snapshot, and the new copy may need its room.
+        drop(fs::remove_file(self.database.path.with_file_name(FOR_JUMP)));
+
         match Vacuum::begin(&self.database, sync_and_rest) {
             Ok(vacuum) => Box::new(Pinned::Rows(vacuum, Arc::clone(&self.database))),
             Err(error) => Box::new(Unreadable(error.to_string())),
@@ -332,5 +341,30 @@ struct Unreadable(String);
 impl Read for Unreadable {
     fn read(&mut self, _buffer: &mut [u8]) -> io::Result<usize> {
         Err(io::Error::other(NoSnapshot(format!("cannot copy the tables: {}", self.0))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Found by reading: a restore test and a load on a short disk needed room for a fourth copy.
+    #[test]
+    fn copy_is_kept_only_for_a_jump_and_only_with_room_to_spare() {
+        let node = tempfile::tempdir().unwrap();
+        let tables = node.path().join("machine/tables/tables.sqlite");
+        fs::create_dir_all(tables.parent().unwrap()).unwrap();
+        fs::create_dir(node.path().join("raft")).unwrap();
+        let copy = Temporary::beside(&tables).unwrap();
+        copy.file.set_len(1000).unwrap();
+        assert!(!keep_for_jump(&copy, true, Some(2000)), "the node loads nothing");
+
+        std::os::unix::fs::symlink("backup", node.path().join("raft").join(LOADED_LINK)).unwrap();
+        assert!(!keep_for_jump(&copy, false, Some(2000)));
+        assert!(!keep_for_jump(&copy, true, Some(1999)));
+        assert!(!tables.with_file_name(FOR_JUMP).exists());
+
+        assert!(keep_for_jump(&copy, true, Some(2000)));
+        assert!(tables.with_file_name(FOR_JUMP).exists());
     }
 }
