@@ -35,7 +35,7 @@ fn wait_until(what: &str, condition: impl Fn() -> bool) {
 }
 
 impl Node {
-    fn with_checksums() -> Self {
+    pub(super) fn with_checksums() -> Self {
         let mut node = Self::open(quick_directory());
         node.tables.note_level(SOUND_TABLES);
         node.tables.convert_if_due().unwrap();
