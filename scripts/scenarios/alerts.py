@@ -369,12 +369,15 @@ class Breakages:
             fail(f"`{' '.join(words)}`: {done.stdout}{done.stderr}")
 
     def await_signs(self, alerts: set[str], *, are_shown: bool) -> None:
+        self.await_alerts(alerts, are_shown=are_shown)
+        self.await_status(alerts, are_shown=are_shown)
+
+    def await_alerts(self, alerts: set[str], *, are_shown: bool) -> None:
         def agrees() -> bool:
             firing = {it["labels"]["alertname"] for it in self.prometheus.alerts() if it["state"] == "firing"}
             return all((it in firing) == are_shown for it in alerts)
 
         until(f"{sorted(alerts)} {'fire' if are_shown else 'end'}", agrees, pause_s=0.5)
-        self.await_status(alerts, are_shown=are_shown)
 
     def await_status(self, alerts: set[str], *, are_shown: bool) -> None:
         def agrees() -> bool:
@@ -407,7 +410,7 @@ class Breakages:
         self.operate("resume", "--effects")
         self.save_program(f"{step}  # Corrected")
         self.operate("upgrade")
-        # Nothing repairs an effect that was given up, so `status` shows it for an hour, or until the node restarts.
+        # Nothing repairs an effect that was given up, so `status` shows it for an hour.
         self.await_signs(alerts - {"OutriggerEffectsGivenUp"}, are_shown=False)
 
     def restore(self) -> None:
@@ -421,16 +424,24 @@ class Breakages:
         self.await_signs({"OutriggerBackupMissing"}, are_shown=True)
         self.operate("save", "--trial", f"{backup}-2")
 
+    def shows_only_given_up_effect(self) -> bool:
+        done = self.cluster.command("status", "--check")
+        problems = re.findall(r"(?m)^node1: .*", done.stdout + done.stderr)
+        return len(problems) == 1 and BREAKAGES["OutriggerEffectsGivenUp"] in problems[0]
+
     def check(self) -> None:
         self.cluster.start(*self.save_program(""))
         self.prometheus.await_scrapes(1)
+        until("`status --check` passes", lambda: not self.cluster.command("status", "--check").returncode, pause_s=0.5)
         self.bad_deployment()
         self.restore()
-        self.await_signs(set(BREAKAGES), are_shown=False)
-        until("`status --check` passes", lambda: not self.cluster.command("status", "--check").returncode, pause_s=0.5)
+
+        # The effect that was given up outlasts the restore and the restart. Its alert only tells of new ones.
+        self.await_alerts(set(BREAKAGES), are_shown=False)
+        until("`status --check` names only the effect", self.shows_only_given_up_effect, pause_s=0.5)
         if fired := self.prometheus.query('count_over_time(ALERTS{alertname="OutriggerNodeRestarts"}[1h])'):
             fail(f"a false alarm: {fired}")
-        self.run.say(f"each breakage has shown, and has gone: {', '.join(BREAKAGES)}")
+        self.run.say(f"each breakage has shown, and its alert has ended: {', '.join(BREAKAGES)}")
 
 
 def start_program_with_tables(run: Run) -> Node:
