@@ -155,8 +155,14 @@ class Deliveries(Caller):
         until(f"order {order} is {state} after {steps}", lambda: self.rows(select) == [[state, steps]])
 
     def await_count(self, state: str, count: int) -> None:
+        """Waits while the number moves. An entry lets only ten workflows fail, so many take minutes."""
         select = f"SELECT count(*) FROM outrigger_workflows WHERE state = '{state}'"
-        until(f"{count} workflows are {state}", lambda: self.rows(select) == [[count]], pause_s=0.2)
+
+        def await_change(seen: object) -> None:
+            until(f"{count} workflows are {state}, and not {seen}", lambda: self.rows(select) != seen, pause_s=0.2)
+
+        while (seen := self.rows(select)) != [[count]]:
+            await_change(seen)
 
     def pay(self, order: int) -> None:
         self.operate(f"workflows send order/{order} Paid")
