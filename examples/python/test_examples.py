@@ -548,8 +548,9 @@ class LargeSnapshot(ProgramTest):
 
     def wait_until_ready(self, child):
         def is_first_to_be_killed():
-            with open(f"/proc/{child}/oom_score_adj") as score:
-                return int(score.read()) == 1000
+            # In one read: a second one would get the end of a newer value.
+            with open(f"/proc/{child}/oom_score_adj", "rb", buffering=0) as score:
+                return int(score.read(64)) == 1000
         self.wait_until(is_first_to_be_killed)
 
     def test_commands_continue_and_are_not_in_the_snapshot(self):
