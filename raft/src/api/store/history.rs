@@ -40,11 +40,7 @@ impl StoreClient<'_> {
             }
             let due = Instant::now() + self.shared.request_timeout;
             let Ok(now) = self.retention(due, Source::ThisNode).await else { continue };
-            if now.misses != before.misses && now.misses > 0 {
-                missed = Some(Instant::now());
-            }
-            missed
-                .take_if(|at| at.elapsed() > WARNING_TIME || now.limit_bytes > before.limit_bytes);
+            missed = last_miss(missed, &before, &now);
             let report = HistoryReport {
                 // Otherwise the upgrade to this level could fill a quota.
                 counted_bytes: now.limit_bytes.map_or(0, |_| now.bytes),
@@ -84,12 +80,55 @@ impl StoreClient<'_> {
     }
 }
 
+fn limit_bytes(retention: &Retention) -> u64 {
+    retention.limit_bytes.unwrap_or(DEFAULT_HISTORY_BYTES)
+}
+
+/// When a client last missed a revision, if that is still worth a warning.
+///
+/// A higher limit ends only the warning that the operator has seen: a miss of the same round may have come after it.
+fn last_miss(known: Option<Instant>, before: &Retention, now: &Retention) -> Option<Instant> {
+    if now.misses != before.misses && now.misses > 0 {
+        return Some(Instant::now());
+    }
+    let is_raised = limit_bytes(now) > limit_bytes(before);
+    known.filter(|at| !is_raised && at.elapsed() <= WARNING_TIME)
+}
+
 fn warning(retention: &Retention) -> String {
-    let limit_bytes = retention.limit_bytes.unwrap_or(DEFAULT_HISTORY_BYTES);
+    let limit_bytes = limit_bytes(retention);
     format!(
         "a client got \"compacted\" for a revision that nobody had compacted: the history keeps only {}. \
          To keep more: outrigger history --limit-mib {}",
         size_text(limit_bytes),
         (limit_bytes >> 18).min(*HISTORY_MIB.end())
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn retention(limit_mib: Option<u64>, misses: u64) -> Retention {
+        let mut retention = Retention::default();
+        retention.limit_bytes = limit_mib.map(|mib| mib << 20);
+        retention.misses = misses;
+        retention
+    }
+
+    #[test]
+    fn a_miss_is_shown_also_if_the_limit_has_changed_in_its_round() {
+        for limit_mib in [1, 64] {
+            let now = retention(Some(limit_mib), 1);
+            assert!(last_miss(None, &retention(None, 0), &now).is_some(), "{limit_mib}");
+        }
+    }
+
+    #[test]
+    fn only_a_higher_limit_ends_the_warning() {
+        let (known, before) = (Some(Instant::now()), retention(None, 1));
+        assert_eq!(last_miss(known, &before, &before), known);
+        assert_eq!(last_miss(known, &before, &retention(Some(1), 1)), known);
+        assert_eq!(last_miss(known, &before, &retention(Some(64), 1)), None);
+    }
 }
