@@ -93,6 +93,14 @@ fn slow_simulation_damages_no_disk_while_a_voter_waits_to_start_over() {
     assert!(report.coverage.seen.contains_key("nodes that started over for lack of a version"));
 }
 
+/// In this seed, the leader has resigned, but a follower with a broken state machine names it for a long time.
+#[test]
+fn refused_node_does_not_start_over_on_the_word_of_a_slow_follower() {
+    let seed = 279_936_783;
+    let report = run(seed, &Plan::of(seed, 30).with(Feature::Brakes), false).unwrap();
+    assert!(report.coverage.seen.contains_key("starts refused because of damage"));
+}
+
 #[test]
 fn slow_simulated_clusters_show_only_the_run_that_counts() {
     let (mut seed, mut coverage) = (0, Coverage::default());

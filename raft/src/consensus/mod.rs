@@ -312,6 +312,16 @@ impl Raft {
         }
     }
 
+    /// After this many ticks without a quorum, a leader has resigned, and no follower names it any more.
+    pub(crate) fn ticks_to_forget_a_leader(&self) -> u64 {
+        let config = &self.common().config;
+        // One timeout, and as much again for messages that were under way.
+        let resigns = 2 * u64::from(config.election_ticks_min);
+        // A follower whose state machine is broken waits for a second timeout.
+        let notices = 2 * u64::from(config.election_ticks_max);
+        resigns + notices
+    }
+
     fn common(&self) -> &Common {
         match self {
             Self::Follower(replica) => &replica.common,

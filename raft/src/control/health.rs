@@ -6,9 +6,6 @@ use crate::consensus::{Index, NodeId};
 
 /// After this time without progress, a node counts as failed.
 const STALL_MS: u64 = 1_000;
-/// A leader that needed a refused node has resigned, and its followers know it, after this many
-/// shortest election timeouts.
-const RESIGNED_TIMEOUTS: u64 = 4;
 
 /// Follows the progress of the log. A voter whose disk hangs still answers, so answers are not enough.
 #[derive(Debug, Default)]
@@ -47,7 +44,8 @@ impl Health {
     /// Takes what a peer has said while this node is refused.
     pub(crate) fn note_while_refused(&mut self, view: &View<'_>, theirs: &Majority) {
         let waited = view.ticks - *self.refused_at.get_or_insert(view.ticks);
-        let is_late = waited >= RESIGNED_TIMEOUTS * u64::from(view.autopilot.silent_ticks());
+        // Until then, the peer may still name a leader that has needed this node.
+        let is_late = waited >= view.core.ticks_to_forget_a_leader();
         self.may_start_over |= is_late && theirs.commits();
     }
 
