@@ -29,6 +29,23 @@ const SUBSET: &str = "images: some sectors kept";
 const TORN: &str = "images: a sector torn";
 const TORN_REFUSED: &str = "torn sector reported with its place";
 
+/// How often each event must happen at least.
+const REQUIRED: [(&str, u64); 11] = [
+    (ALL_LOST, 1000),
+    (PREFIX, 1000),
+    (SUBSET, 1000),
+    (TORN, 1000),
+    (TORN_REFUSED, 10),
+    ("acts: log truncated", 10),
+    ("acts: snapshot taken", 10),
+    ("acts: snapshot received", 3),
+    ("operations: segment started", 3),
+    ("operations: segment recycled", 3),
+    ("operations: snapshot set aside", 3),
+];
+/// An event that this many workloads lack does not happen any more.
+const MAX_WORKLOADS: u64 = 20;
+
 /// The two states allowed after a power cut: the acknowledged one, and the one in progress.
 struct Allowed<'a>([&'a State; 2]);
 
@@ -173,9 +190,13 @@ fn slow_power_cut_loses_no_acknowledged_write() {
     let (required, nothing) = (number_of_cases("DAMAGE_IMAGES", 80_000), State::default());
     let mut coverage = Coverage::default();
     let mut images = 0;
-    let mut seed = first_seed();
-    while images < required {
-        seed += 1;
+    let mut workloads = 0;
+    // A few workloads have enough images, but may lack a rare event.
+    let is_lacking =
+        |seen: &Coverage| REQUIRED.iter().any(|(event, least)| seen.of(event) < *least);
+    while images < required || is_lacking(&coverage) && workloads < MAX_WORKLOADS {
+        workloads += 1;
+        let seed = first_seed() + workloads;
         let mut acts = workload(seed);
         let disk = SimulatedDisk::new();
         disk.record();
@@ -194,9 +215,8 @@ fn slow_power_cut_loses_no_acknowledged_write() {
             }
         }
     }
-    println!("{images} crash images of {seed} workloads:\n{coverage}");
-    coverage.require(&[ALL_LOST, PREFIX, SUBSET, TORN], 1000);
-    coverage.require(&[TORN_REFUSED, "acts: log truncated", "acts: snapshot taken"], 10);
-    coverage.require(&["acts: snapshot received", "operations: segment started"], 3);
-    coverage.require(&["operations: segment recycled", "operations: snapshot set aside"], 3);
+    println!("{images} crash images of {workloads} workloads:\n{coverage}");
+    for (event, least) in REQUIRED {
+        coverage.require(&[event], least);
+    }
 }

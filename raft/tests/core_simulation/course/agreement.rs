@@ -198,12 +198,13 @@ fn count() {
     on_both_networks(3, |mut lab| {
         let leader = lab.check_one_leader();
         let elected = lab.world.network.requests;
-        assert!((1..=ELECTION_REQUESTS).contains(&elected), "{elected} requests to elect a leader");
+        let limit = lab.allowing_for_losses(ELECTION_REQUESTS);
+        assert!((1..=limit).contains(&elected), "{elected} requests to elect a leader");
 
         let last = lab.start_many(leader, COMMANDS + 1);
         assert!(lab.await_appliers(last, 3, 10 * SECOND), "{last} is not applied everywhere");
         let agreed = lab.world.network.requests - elected;
-        let limit = (COMMANDS + 1 + 3) * 3;
+        let limit = lab.allowing_for_losses((COMMANDS + 1 + 3) * 3);
         assert!(agreed <= limit, "{agreed} requests for {COMMANDS} commands, more than {limit}");
 
         let before = lab.world.network.requests;

@@ -77,6 +77,12 @@ impl Lab {
         self
     }
 
+    /// The limits of the course are for a reliable network. If a bare majority loses messages, most
+    /// of its elections fail, and some seeds need many.
+    fn allowing_for_losses(&self, limit: u64) -> u64 {
+        if self.world.network.faults.loss > 0.0 { 6 * limit } else { limit }
+    }
+
     fn reliable_again(&mut self) {
         self.world.network.faults = NetworkFaults::default();
     }
@@ -214,15 +220,15 @@ impl Lab {
         self.all().filter(|&server| self.world.nodes[&id(server)].applied >= command.index).count()
     }
 
-    /// Submits a new command until at least `expected` servers apply it, within ten seconds.
-    /// Returns its index.
+    /// Submits a new command until at least `expected` servers apply it. Returns its index.
     fn one(&mut self, expected: usize) -> Index {
         self.one_of_size(0, expected)
     }
 
     /// Like `one`, with a command of at least this many bytes.
     fn one_of_size(&mut self, bytes: usize, expected: usize) -> Index {
-        let limit = self.world.now + 10 * SECOND;
+        let seconds = self.allowing_for_losses(10);
+        let limit = self.world.now + seconds * SECOND;
         while self.world.now < limit {
             let connected: Vec<usize> =
                 self.all().filter(|&server| self.is_connected(server)).collect();
@@ -234,7 +240,7 @@ impl Lab {
             }
             self.tick();
         }
-        panic!("no agreement of {expected} servers within ten seconds");
+        panic!("no agreement of {expected} servers within {seconds} seconds");
     }
 
     fn one_after_another(&mut self, count: u64, expected: usize) {
@@ -252,7 +258,8 @@ impl Lab {
 
     /// Returns the connected server that leads the newest term. Panics unless there is exactly one.
     fn check_one_leader(&mut self) -> usize {
-        for _ in 0..10 {
+        let seconds = self.allowing_for_losses(5);
+        for _ in 0..2 * seconds {
             self.sleep(SECOND / 2);
             let leaders: Vec<(u64, usize)> = self
                 .all()
@@ -267,7 +274,7 @@ impl Lab {
                 return leader;
             }
         }
-        panic!("no leader after five seconds");
+        panic!("no leader after {seconds} seconds");
     }
 
     /// Panics if a connected server leads.
