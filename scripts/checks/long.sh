@@ -184,10 +184,13 @@ long_locks() {
   scenario locks 300 && counted "300 s of faults"
 }
 
+# The version that the manual names. The user postgres must be able to read it, and its interpreter.
 long_patroni() {
-  if is_missing patroni; then from_debian patroni python3-etcd; fi
-  lacks patroni patroni && return
-  scenario patroni 600 && counted "600 s of faults"
+  local place=$work/patroni
+  lacks /usr/bin/python3 patroni && return
+  chmod go+x "$work" && /usr/bin/python3 -m venv --without-pip "$place" &&
+    pip --python "$place/bin/python3" install --quiet --disable-pip-version-check 'patroni[etcd3,psycopg2-binary]==4.1.*' &&
+    scenario patroni 600 --patroni "$place/bin/patroni" && counted "$("$place/bin/patroni" --version); 600 s of faults"
 }
 
 long_kubernetes() {
