@@ -34,6 +34,8 @@ if [[ ! -x $place/outrigger ]]; then
       settings+=(--config "profile.dev.package.$package.$setting")
     done
   done
+  # SQLite with other flags must get a place of its own, or it would make the present build outdated.
+  cmp -s .cargo/config.toml "$root/.cargo/config.toml" || settings+=(--config profile.dev.package.libsqlite3-sys.codegen-units=19)
   # With the whole workspace, the libraries have the same features as in the tests.
   OUTRIGGER_COMMIT=$commit CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$target \
     cargo build --locked --workspace --bin outrigger --target-dir target "${settings[@]}" >&2 9>&-
