@@ -369,3 +369,30 @@ fn slow_moment_of_an_earlier_level_is_read_without_firing_its_timers() {
     let past = succeed(&["as-of", &archive, &reply.headers["outrigger-index"], "sql", events]);
     assert!(past.contains("0 events"), "{past}");
 }
+
+/// The dry run has run a command at its old level, and then told the operator to upgrade the nodes once more.
+#[test]
+fn new_version_can_use_a_level_that_has_risen_since_the_last_command() {
+    if !is_installed("python3") {
+        return;
+    }
+    let set = RichSet::all().find(|set| set.level == BRAKES).unwrap();
+    let (files, _owner) = set.files();
+    let (cluster, program) = (unpack(&files.join("tables")), files.join("orders.py"));
+    cluster.control(&["level", "hold"]);
+    cluster.start(&["--", "python3", program.to_str().unwrap()]);
+    // The dry run begins at a snapshot.
+    cluster.control(&["snapshot"]);
+    let order = r#"{"item": "new", "remind_after_ms": 3600000}"#;
+    assert_eq!(ask(&cluster, 1, "POST /v1/call/order", &[], order).body, "3");
+    cluster.control(&["level", "release"]);
+    wait_for_level(&cluster, 1);
+
+    let old_code = fs::read_to_string(&program).unwrap();
+    let of_next_level = "SELECT count(outrigger_of_float(1.5)) FROM orders";
+    let new_code = old_code.replace("SELECT count(*) FROM orders", of_next_level);
+    assert_ne!(new_code, old_code);
+    fs::write(&program, new_code).unwrap();
+    let told = cluster.control(&["upgrade"]);
+    assert!(told.contains("Compared") && !told.contains("on the present data, where"), "{told}");
+}
