@@ -23,6 +23,8 @@ type KvHost = Host<Kv<MemoryEngine>, u64>;
 const BOOT: u64 = 4;
 /// Length of the header of a snapshot stream, with the name `kv`.
 const STREAM_HEADER_BYTES: usize = 29;
+/// Where a stream has the version of the key-value format.
+const VERSION_AT: usize = STREAM_HEADER_BYTES + 2;
 
 fn host() -> KvHost {
     let mut host =
@@ -103,8 +105,18 @@ pub(super) fn restore(bytes: &[u8]) -> bool {
         stream = stream_of(&host, applied);
         assert!(restored(&mut host, &stream, applied, 1 << 10), "the converted state is refused");
     }
-    assert_eq!(stream_of(&host, applied), stream, "the state has a second encoding");
+    // A version only allows records, and the store names the lowest one that it needs.
+    let written = stream_of(&host, applied);
+    let expected = with_version(&stream, written[VERSION_AT]);
+    assert_eq!(written, expected, "the state has a second encoding");
     true
+}
+
+fn with_version(stream: &[u8], version: u8) -> Vec<u8> {
+    let mut stream = stream.to_vec();
+    stream[VERSION_AT] = version;
+    fix_checksum(&mut stream);
+    stream
 }
 
 fn stream_of(host: &KvHost, applied: LogId) -> Vec<u8> {
@@ -201,7 +213,8 @@ pub(super) fn restore_seeds() -> Vec<Vec<u8>> {
     let inputs = |stream: Vec<u8>| {
         [[0, 255], [FIX_CHECKSUMS, 6]].map(|flags| [&flags[..], &stream].concat())
     };
-    streams().into_iter().flat_map(inputs).collect()
+    let empty = stream_of(&host(), LogId { term: 3, index: 9 });
+    streams().into_iter().chain([with_version(&empty, 3)]).flat_map(inputs).collect()
 }
 
 /// Decodes a batch. An accepted batch must encode to the same bytes.
