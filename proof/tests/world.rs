@@ -93,6 +93,14 @@ fn slow_simulation_damages_no_disk_while_a_voter_waits_to_start_over() {
     assert!(report.coverage.seen.contains_key("nodes that started over for lack of a version"));
 }
 
+/// In this seed, a voter starts over while the disk of another has lied unnoticed. A power cut then shows the second loss.
+#[test]
+fn slow_simulation_demands_no_leader_after_a_hidden_second_loss() {
+    let seed = 898_092_435;
+    let report = run(seed, &Plan::of(seed, 60).with(Feature::Tables), false).unwrap();
+    assert!(report.coverage.seen.contains_key("clusters that have lost a majority"));
+}
+
 /// In this seed, the leader has resigned, but a follower with a broken state machine names it for a long time.
 #[test]
 fn refused_node_does_not_start_over_on_the_word_of_a_slow_follower() {

@@ -85,6 +85,11 @@ impl World {
     /// Requires a leader, then progress, then equal state machines, then a linearizable history.
     pub fn check_recovery(&mut self) {
         self.run_for(if self.plan.has_programs { PROGRAM_STARTS } else { STARTS });
+        // No cluster survives that, but what it has answered must be right.
+        if self.nemesis.has_hidden_a_loss && self.has_lost_majority() {
+            self.coverage.count("clusters that have lost a majority");
+            return self.check_linearizable();
+        }
         if self.plan.has(Feature::Packages) {
             self.check_stopped_copies_return();
         }
@@ -129,7 +134,14 @@ impl World {
         }
         self.check_snapshot_count();
         self.check_answers();
-        self.check_history();
+        self.check_linearizable();
+        self.check_exactly_once();
+    }
+
+    fn has_lost_majority(&self) -> bool {
+        let has_disk =
+            |voter| self.places.get(&voter).is_some_and(|at| !self.slots[*at].needs_new_disk);
+        self.invariants.committed.newest_membership().is_some_and(|it| !it.is_quorum(has_disk))
     }
 
     /// Requires that this leader ends the waiting effects. The next one would hide that it forgot any.
@@ -253,7 +265,7 @@ impl World {
         })
     }
 
-    fn check_history(&self) {
+    fn check_linearizable(&self) {
         match check(&self.clients.history, Limit::default()) {
             Verdict::Linearizable => {}
             Verdict::Violated(violation) => panic!("not linearizable: {violation}"),
@@ -261,6 +273,9 @@ impl World {
                 panic!("the check of the history reached its limit: use fewer operations per key")
             }
         }
+    }
+
+    fn check_exactly_once(&self) {
         let slot = self.leader().expect("there is a leader");
         let machine = self.slots[slot].machine.as_ref().expect("its machine runs");
         let value = |key: &String| machine.value(key).as_ref().map(text).unwrap_or_default();

@@ -158,6 +158,9 @@ impl World {
         self.nemesis.refused = Some(self.slots[slot].node);
         if condition.may_start_over {
             self.coverage.count(what);
+            self.nemesis.has_hidden_a_loss |= self.atlas.damaged().is_some_and(|(other, node)| {
+                other != slot && self.slots[other].node == node && !self.slots[other].needs_new_disk
+            });
             self.replace(slot);
         }
     }

@@ -23,13 +23,21 @@ pub struct Nemesis {
     pub stopped: bool,
     /// The last node that was refused.
     pub refused: Option<raft::consensus::NodeId>,
+    /// Whether a node has started over while nobody could know that another one's disk was damaged.
+    pub has_hidden_a_loss: bool,
     /// Number of partitions so far. The end of an older partition does not end a newer one.
     cuts: u64,
 }
 
 impl Nemesis {
     pub fn new(seed: u64) -> Self {
-        Self { rng: stream(seed, "nemesis"), stopped: false, refused: None, cuts: 0 }
+        Self {
+            rng: stream(seed, "nemesis"),
+            stopped: false,
+            refused: None,
+            has_hidden_a_loss: false,
+            cuts: 0,
+        }
     }
 }
 
