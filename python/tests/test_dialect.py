@@ -4,6 +4,7 @@ Trials from outside and test_judge_sql.py have found these cases. Needs `outrigg
 """
 
 import contextlib
+import operator
 import shutil
 import subprocess
 import warnings
@@ -154,6 +155,23 @@ def test_result_is_right_for_each_program(bills: Bills, statement: Any, expected
     with warnings.catch_warnings():
         warnings.simplefilter("error", FloatWarning)
         assert bills.values(statement) == expected
+
+
+YES, NO, UNKNOWN = (sa.cast(sa.literal(it), sa.Boolean) for it in (True, False, None))
+
+
+@pytest.mark.parametrize(
+    ("truth", "expected"),
+    [
+        ((~NO) < NO, False),
+        (operator.lt(YES, ~YES), False),
+        (YES.is_distinct_from(~UNKNOWN), True),
+        (NO.between(NO, ~NO), True),
+        ((~UNKNOWN).is_(True), False),
+    ],
+)
+def test_negation_is_one_operand(bills: Bills, truth: Any, expected: bool) -> None:
+    assert bills.values(select(truth)) == [expected]
 
 
 def test_only_the_edition_divides_and_rounds_exactly(bills: Bills) -> None:

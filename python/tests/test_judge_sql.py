@@ -28,6 +28,8 @@ from outrigger._orm import kinds as _kinds
 from outrigger._orm import times as _times
 from outrigger.sqlalchemy import engine, session
 from sqlalchemy.dialects import postgresql, sqlite
+from sqlalchemy.ext.compiler import compiles
+from sqlalchemy.sql.elements import AsBoolean
 from support import drawn_sql
 from support.drawn_sql import METADATA, OPERATORS, ROWS, ROWS_WITH_EACH_VALUE, Drawing, Input
 from support.judge_postgres import Postgres
@@ -47,6 +49,12 @@ works: list[Callable[[Transaction], None]] = []
 
 
 class Undone(Refused): ...
+
+
+@compiles(AsBoolean, "postgresql")
+def in_brackets(truth: Any, compiler: Any, **kw: Any) -> str:
+    """SQLAlchemy would send `(~a).is_(True)` as `NOT a IS true`, which is another question."""
+    return f"({compiler.visit_unary(truth, **kw)})"
 
 
 @app.command

@@ -105,6 +105,20 @@ def _names_order(it: Any) -> bool:
     return is_named or Call(it).name.startswith("decimal") or any(map(_names_order, choices(it)))
 
 
+def _needing_brackets(binary: Any) -> list[Any]:
+    """SQLAlchemy writes `~paid` as `paid = 0`, without brackets. Returns the operands where that
+    would change the result. Elsewhere, a check keeps the text that it has in existing tables."""
+    if binary.operator in (operators.eq, operators.ne):
+        return []
+    binds_tighter = binary.operator in _OF_ORDER and binary.operator not in BETWEEN
+    return [binary.left, binary.right] if binds_tighter else others(binary)
+
+
+def _as_operand(truth: Any, sql: str, kw: dict[str, Any]) -> str:
+    needs_brackets = any(truth is it for it in kw.get("outrigger_in_brackets", ()))
+    return f"({sql})" if needs_brackets else sql
+
+
 class Compiler(SQLiteCompiler):
     def __init__(self, dialect: Any, statement: Any, *more: Any, **kw: Any) -> None:
         self.kinds = Kinds(dialect, is_for_schema=statement is None)
@@ -143,7 +157,28 @@ class Compiler(SQLiteCompiler):
             return self.process(found, **kw)
         if _OWN_IN.fullmatch(getattr(binary.operator, "opstring", "")):
             kw["outrigger_list"] = binary.right
+        kw["outrigger_in_brackets"] = _needing_brackets(binary)
         return self._finished(binary, super().visit_binary(found, *more, **kw))
+
+    def visit_is_distinct_from_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
+        return self._identity(binary, "IS NOT")
+
+    def visit_is_not_distinct_from_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
+        return self._identity(binary, "IS")
+
+    def _identity(self, binary: Any, word: str) -> str:
+        """SQLite's own compiler passes no option on to the operands, and so sets no brackets."""
+        left, right = self.process(binary.left), self.process(binary.right)
+        is_negation = isinstance(binary.right, elements.AsBoolean)
+        return f"{left} {word} ({right})" if is_negation else f"{left} {word} {right}"
+
+    def visit_is_true_unary_operator(self, element: Any, operator: Any, **kw: Any) -> str:
+        sql = super().visit_is_true_unary_operator(element, operator, **kw)
+        return _as_operand(element, sql, kw)
+
+    def visit_is_false_unary_operator(self, element: Any, operator: Any, **kw: Any) -> str:
+        sql = super().visit_is_false_unary_operator(element, operator, **kw)
+        return _as_operand(element, sql, kw)
 
     @_in_its_own_order
     def visit_expression_clauselist(self, clauselist: Any, **kw: Any) -> str:
