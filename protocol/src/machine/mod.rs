@@ -478,7 +478,7 @@ pub enum ApplyError {
     /// The batch cannot be decoded.
     #[error("malformed batch: {0}")]
     Malformed(#[from] BlobError),
-    /// The first index is 0, or the last one overflows.
+    /// The first index is 0, or the last one or an index floor overflows.
     #[error("invalid index: the batch starts at index {first_index} and has {entries} entries")]
     BadIndex {
         /// First index of the batch.

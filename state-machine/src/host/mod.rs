@@ -48,6 +48,8 @@ pub const MAX_ANSWER_BYTES: usize = 6 << 20;
 
 /// When the results of many reads have this size, the other reads wait for the next call.
 const FULL_ANSWERS_BYTES: usize = 256 << 10;
+/// The highest index that a batch may name. The key-value store uses those above it as marks.
+const MAX_INDEX: u64 = u64::MAX - 2;
 /// The outcome of an effect whose result does not fit into an entry.
 pub(crate) const RESULT_TOO_LONG: &str =
     "it was carried out, but its result is too long to be kept";
@@ -255,8 +257,9 @@ impl<M: Machine, T> Host<M, T> {
         self.check_boot(request.boot)?;
         let entries = request.entries.decode()?;
         let first_index = request.first_index;
-        let fits = first_index.checked_add(entries.len() as u64).is_some_and(|end| end < u64::MAX);
-        if first_index == 0 || !fits {
+        let last_index = first_index.saturating_sub(1).saturating_add(entries.len() as u64);
+        let mut floors = entries.iter().filter_map(|entry| entry.header.index_floor());
+        if first_index == 0 || last_index > MAX_INDEX || floors.any(|floor| floor > MAX_INDEX) {
             return Err(ApplyError::BadIndex { first_index, entries: entries.len() as u64 });
         }
         Ok(entries)

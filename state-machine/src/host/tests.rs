@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::prelude::*;
 use protocol::machine::CommandResult::Skipped;
-use protocol::machine::entries::{BlobError, EntryBlob};
+use protocol::machine::entries::{BlobError, EntryBlob, EntryBlobBuilder, EntryHeader, EntryKind};
 use protocol::machine::{
     BeginRestore, BeginSnapshot, FinishRestore, MAX_CHUNK_BYTES, Notice, ReadSnapshot,
     RestoreError, SnapshotChunk, SnapshotError, SnapshotInfo, WriteRestore,
@@ -170,6 +170,12 @@ fn invalid_batches_change_nothing() {
         request.entries = EntryBlob::from_bytes(bytes.slice(..bytes.len() - 1));
         request
     };
+    let with_floor = |sequence| {
+        let skip = EntryHeader { kind: EntryKind::Skip, term: 3, time_ms: 0, session: 0, sequence };
+        let mut entries = EntryBlobBuilder::new();
+        entries.push(&skip, b"");
+        Apply { entries: entries.finish(), ..batch(1, &[]) }
+    };
     let cut_short = BlobError::Truncated { offset: 38, needed: 38, left: 37 };
     let bad_index = |first_index, entries| ApplyError::BadIndex { first_index, entries };
     let cases = [
@@ -177,6 +183,8 @@ fn invalid_batches_change_nothing() {
         (batch(0, &["a"]), bad_index(0, 1)),
         (batch(u64::MAX, &["a"]), bad_index(u64::MAX, 1)),
         (batch(u64::MAX - 1, &["a"]), bad_index(u64::MAX - 1, 1)),
+        (with_floor(u64::MAX), bad_index(1, 1)),
+        (with_floor(u64::MAX - 1), bad_index(1, 1)),
     ];
     for (request, error) in cases {
         assert_eq!(host.apply(Instant::now(), &request, "t").unwrap(), [("t", Err(error))]);
