@@ -51,6 +51,8 @@ pub(super) struct History {
     pub(super) levels: Vec<Level>,
     /// Its level after them.
     pub(super) level: Level,
+    /// Its level at the commit index, which can be far beyond them.
+    pub(super) present_level: Level,
     /// Where `entries` ends, if it [is complete](Self::is_complete).
     pub(super) end: Index,
     /// The cluster's time after them.
@@ -157,6 +159,7 @@ impl History {
         let before_ms = sessions.session_table().time_ms();
         let (first, callers, later) = (log.start.next(), log.callers(), log.take_later());
         let (runs, covered) = log.runs(sessions.session_table());
+        let logged_level = log.highest_level();
         let entries = log.prepare(&mut sessions);
         let has_switch = sessions.version_at(first) != sessions.version_at(end.next());
         let time_ms =
@@ -174,6 +177,7 @@ impl History {
             callers,
             levels,
             level,
+            present_level: level.max(logged_level),
             end,
             time_ms,
             has_switch,
@@ -246,12 +250,27 @@ struct Log {
     later_bytes: usize,
     /// Quarantined entries, by the index of their quarantine. That can be beyond `entries`.
     quarantines: BTreeMap<Index, Index>,
+    /// Levels, by the entry that has raised the cluster to them. That, too, can be beyond `entries`.
+    raises: BTreeMap<Index, Level>,
 }
 
 impl Log {
     fn between(start: Index, end: Index, commit: Index) -> Self {
-        let (entries, later, quarantines) = (Vec::new(), VecDeque::new(), BTreeMap::new());
-        Self { start, end, commit, entries, bytes: 0, later, later_bytes: 0, quarantines }
+        Self {
+            start,
+            end,
+            commit,
+            entries: Vec::new(),
+            bytes: 0,
+            later: VecDeque::new(),
+            later_bytes: 0,
+            quarantines: BTreeMap::new(),
+            raises: BTreeMap::new(),
+        }
+    }
+
+    fn highest_level(&self) -> Level {
+        self.raises.values().copied().max().unwrap_or_default()
     }
 
     fn next(&self) -> Index {
@@ -272,11 +291,12 @@ impl Log {
     }
 
     fn push(&mut self, entry: consensus::Entry) {
-        if let Some(command) = command_of(&entry)
-            && command.kind == Kind::Quarantine
-            && command.quarantined() < entry.id.index
-        {
-            self.quarantines.insert(entry.id.index, command.quarantined());
+        if let Some(command) = command_of(&entry) {
+            if command.kind == Kind::Quarantine && command.quarantined() < entry.id.index {
+                self.quarantines.insert(entry.id.index, command.quarantined());
+            } else if command.kind == Kind::Level {
+                self.raises.insert(entry.id.index, command.level());
+            }
         }
         if !(self.next()..=self.end).contains(&entry.id.index) {
             return;
@@ -311,6 +331,7 @@ impl Log {
 
     fn truncate(&mut self, from: Index) {
         self.quarantines.split_off(&from);
+        self.raises.split_off(&from);
         while let Some(entry) = self.entries.pop_if(|entry| entry.id.index >= from) {
             self.bytes -= entry.weight_bytes();
         }
@@ -410,5 +431,21 @@ mod tests {
         log.add(item(last, Kind::Apply, 0, "last"));
         let indexes: Vec<_> = log.take_later().iter().map(|it| it.index).collect();
         assert_eq!((&indexes[..2], indexes.len()), (&[last, last - 3][..], MAX_LATER_COMMANDS - 1));
+    }
+
+    #[test]
+    fn log_that_is_too_long_knows_the_present_level() {
+        let mut log = Log::between(Index(0), Index(2), Index(2));
+        log.bytes = MAX_ENTRY_BYTES;
+        for item in [
+            item(1, Kind::Level, 0, Command::level_body(13)),
+            item(2, Kind::Level, 0, Command::level_body(14)),
+            Item::Truncation(Index(2)),
+            item(2, Kind::Apply, 0, "last"),
+            item(3, Kind::Level, 0, Command::level_body(14)),
+        ] {
+            log.add(item);
+        }
+        assert_eq!(log.highest_level(), 13);
     }
 }

@@ -130,14 +130,14 @@ impl Past<'_> {
             }
 
             self.repeat_to(index - 1).await?;
-            let History { entries, callers, level, .. } = self.history;
+            let History { entries, callers, present_level, .. } = self.history;
             let subject = Subject {
                 logged_at: index,
                 index,
                 entry: &entries[at],
                 caller: callers.of(index),
                 // The new version may use what the level of that entry has lacked, but will never run at it.
-                level: *level,
+                level: *present_level,
             };
             let migration = findings.compare(&self.trials, &subject).await;
 
