@@ -168,6 +168,8 @@ YES, NO, UNKNOWN = (sa.cast(sa.literal(it), sa.Boolean) for it in (True, False, 
         (YES.is_distinct_from(~UNKNOWN), True),
         (NO.between(NO, ~NO), True),
         ((~UNKNOWN).is_(True), False),
+        ((~NO).label("open") < NO, False),
+        (YES.is_distinct_from((~UNKNOWN).label("open")), True),
     ],
 )
 def test_negation_is_one_operand(bills: Bills, truth: Any, expected: bool) -> None:

@@ -115,7 +115,7 @@ def _needing_brackets(binary: Any) -> list[Any]:
 
 
 def _as_operand(truth: Any, sql: str, kw: dict[str, Any]) -> str:
-    needs_brackets = any(truth is it for it in kw.get("outrigger_in_brackets", ()))
+    needs_brackets = any(truth is bare(it) for it in kw.get("outrigger_in_brackets", ()))
     return f"({sql})" if needs_brackets else sql
 
 
@@ -169,7 +169,7 @@ class Compiler(SQLiteCompiler):
     def _identity(self, binary: Any, word: str) -> str:
         """SQLite's own compiler passes no option on to the operands, and so sets no brackets."""
         left, right = self.process(binary.left), self.process(binary.right)
-        is_negation = isinstance(binary.right, elements.AsBoolean)
+        is_negation = isinstance(bare(binary.right), elements.AsBoolean)
         return f"{left} {word} ({right})" if is_negation else f"{left} {word} {right}"
 
     def visit_is_true_unary_operator(self, element: Any, operator: Any, **kw: Any) -> str:
