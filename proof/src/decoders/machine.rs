@@ -107,8 +107,10 @@ pub(super) fn restore(bytes: &[u8]) -> bool {
     }
     // A version only allows records, and the store names the lowest one that it needs.
     let written = stream_of(&host, applied);
-    let expected = with_version(&stream, written[VERSION_AT]);
-    assert_eq!(written, expected, "the state has a second encoding");
+    if written[VERSION_AT] != stream[VERSION_AT] {
+        stream = with_version(&stream, written[VERSION_AT]);
+    }
+    assert_eq!(written, stream, "the state has a second encoding");
     true
 }
 

@@ -48,7 +48,7 @@ pub const MAX_ANSWER_BYTES: usize = 6 << 20;
 
 /// When the results of many reads have this size, the other reads wait for the next call.
 const FULL_ANSWERS_BYTES: usize = 256 << 10;
-/// The highest index that a batch may name. The key-value store uses those above it as marks.
+/// The highest index that a batch or a snapshot may name. The key-value store uses those above it as marks.
 const MAX_INDEX: u64 = u64::MAX - 2;
 /// The outcome of an effect whose result does not fit into an entry.
 pub(crate) const RESULT_TOO_LONG: &str =

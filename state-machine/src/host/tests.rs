@@ -450,6 +450,14 @@ fn snapshot_older_than_the_state_is_refused() {
 }
 
 #[test]
+fn snapshot_at_an_index_that_no_entry_can_have_is_refused() {
+    let (at, pieces) = snapshot(&mut host_after(&["a"]));
+    let beyond = LogId { index: u64::MAX, ..at };
+    let reason = format!("no entry can have the index {}", u64::MAX);
+    assert_eq!(attached_host().load(beyond, &pieces), Err(RestoreError::BadSnapshot { reason }));
+}
+
+#[test]
 fn restore_does_not_revert_newer_entries() {
     let (at, pieces) = snapshot(&mut host_after(&["a"]));
     let mut host = attached_host();

@@ -10,7 +10,7 @@ use protocol::machine::{
     Restoring, SnapshotError, SnapshotInfo, WriteRestore,
 };
 
-use super::{Host, PinnedSnapshot};
+use super::{Host, MAX_INDEX, PinnedSnapshot};
 use crate::machine::{Comparable, LogId, Machine, MachineError, RestoreFailure};
 
 /// Time without a read after which a pinned snapshot is released. Until then, the store keeps all
@@ -160,6 +160,10 @@ impl<M: Machine, T> Host<M, T> {
         let applied_index = self.machine.applied().index;
         if snapshot_index < applied_index {
             return Ok(Err(RestoreError::Behind { snapshot_index, applied_index }));
+        }
+        if snapshot_index > MAX_INDEX {
+            let reason = format!("no entry can have the index {snapshot_index}");
+            return self.fail_restore(RestoreFailure::BadSnapshot(reason)).map(Err);
         }
         self.restore = None;
         if let Err(failure) = self.machine.begin_restore() {
