@@ -92,7 +92,9 @@ pub(crate) fn words(entry: &Entry) -> Option<String> {
             format!("version {bad} of the program is rolled back to {}", command.switch().0)
         }
         Kind::Switch => match command.switch() {
-            (version, None) => format!("version {version} of the program begins"),
+            (version, None) => {
+                format!("version {version} of the program begins, with all entries that have not run yet")
+            }
             (version, Some(from)) => {
                 format!("version {version} of the program begins at entry {from}")
             }

@@ -23,7 +23,7 @@ const GROUPS: [(&str, &str); 11] = [
 
 const FIRST_WEEK: [(&str, &str); 2] = [
     ("Write and run a program", "init dev call query sql stop"),
-    ("Run it in production", "deploy status logs workflows pause rollback"),
+    ("Run it in production", "deploy upgrade status logs pause rollback"),
 ];
 const FIRST_NOTES: &str = "\
 For the cluster of `outrigger deploy`, add --remote in the project's directory.

@@ -3,7 +3,7 @@
 //! Each source first gives a snapshot: a cluster takes one, a backup is one, and for an archive a scratch node takes one.
 
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -85,14 +85,11 @@ pub(crate) fn run(Export { file, from, until, cluster }: &Export) -> Result<Exit
 /// Writes the body of a snapshot with the state of a backup, or of a moment of an archive. Returns that moment
 /// in words, and whether the archive ends before it.
 pub(crate) fn read_past(from: &Path, until: Option<Moment>, body: &Path) -> Result<(String, bool)> {
-    let mut head = [0; 6];
     if let Some(archive) = places::find_archive(from)? {
         read_archive(&archive, until, body)
     } else if until.is_some() || from.is_dir() {
         bail!(usage(format!("{} is no archive of `outrigger save --archive`", from.display())));
-    } else if File::open(from).and_then(|mut it| it.read_exact(&mut head)).is_ok()
-        && head == *b"SQLite"
-    {
+    } else if places::is_sqlite_file(from) {
         bail!(usage(format!(
             "cannot read {}: it is a SQLite file, and no backup of `outrigger save`",
             from.display()

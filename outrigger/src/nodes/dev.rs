@@ -97,12 +97,15 @@ pub(crate) fn run(mut dev: Dev) -> Result<ExitCode> {
     // Before any directory is created, or any setting is replaced.
     dev.programs.check()?;
     check_load(dev.load.as_deref())?;
+
+    let mut cluster = Cluster::open(&dev)?;
+    let temporary = cluster.is_temporary.then(|| cluster.directory.clone());
+    // Outside of the runtime, because a bucket has its own.
+    let unpacked = dev.unpack_load(&mut cluster);
+
     runtime()?.block_on(async {
         let mut stops = StopSignals::listen()?;
-        let mut cluster = Cluster::open(&dev)?;
-        let temporary = cluster.is_temporary.then(|| cluster.directory.clone());
-        let started =
-            dev.unpack_load(&mut cluster).and_then(|()| Foreground::start(cluster, dev.detach));
+        let started = unpacked.and_then(|()| Foreground::start(cluster, dev.detach));
         let mut foreground = started.inspect_err(|_| {
             // Nothing uses the directory yet.
             drop(temporary.map(fs::remove_dir_all));

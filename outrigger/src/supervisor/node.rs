@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use state_machine::bindings::executable;
 use state_machine::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, LOAD_VARIABLE};
 
+use crate::backups::places::is_sqlite_file;
 use crate::os::error::usage;
 use crate::os::logs;
 use crate::os::ports::RAFT_OFFSET;
@@ -153,6 +154,10 @@ pub(crate) fn check_load(source: Option<&Path>) -> Result<()> {
     let Some(source) = source.filter(|it| !bucket::Address::is_meant(it)) else { return Ok(()) };
     let (path, advice) = (source.display(), "Write it to a file first");
     Err(usage(match source.metadata() {
+        Ok(kind) if kind.is_file() && is_sqlite_file(source) => format!(
+            "{path} is a SQLite file, and --load needs a backup of `outrigger save`. \
+             Start without --load, and then run `outrigger import`"
+        ),
         Ok(kind) if kind.is_file() || kind.is_dir() => return Ok(()),
         Ok(_) => format!("{path} is not a file (--load). {advice}"),
         Err(_) if source == Path::new("-") => format!("--load cannot read a pipe. {advice}"),

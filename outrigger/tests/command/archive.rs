@@ -1,13 +1,15 @@
 //! `save --archive`, and what reads an archive. `scripts/scenarios/archive.py` adds load and faults.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::path::Path;
 
 use rustix::process::Signal;
 
 use super::levels::wait_for_level;
 use crate::harness::cluster::Cluster;
-use crate::harness::command::{expect_outputs, is_installed, outrigger, run, shell};
+use crate::harness::command::{expect_outputs, is_installed, outrigger, run, run_as, shell};
 use crate::harness::plain_http::ask;
 use crate::harness::process::Process;
 use crate::harness::wait::wait_until;
@@ -304,4 +306,41 @@ fn backup_is_stored_after_the_entries_before_it() {
         assert_eq!(files.spans().len(), 1, "{files:?}");
         shell(cluster.root(), "ls archive/*.backup.lz4").lines().count() >= 3
     });
+}
+
+#[test]
+fn dev_asks_a_bucket_for_its_load() {
+    let cluster = Cluster::new();
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = server.local_addr().unwrap();
+    std::thread::spawn(move || {
+        for connection in server.incoming().flatten() {
+            BufReader::new(&connection).lines().map_while(Result::ok).find(String::is_empty);
+            let refusal =
+                b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+            (&connection).write_all(refusal).unwrap();
+        }
+    });
+
+    let credentials = format!(
+        "aws_access_key_id = a\naws_secret_access_key = b\nregion = c\nendpoint_url = http://{address}"
+    );
+    fs::write(cluster.path("credentials"), credentials).unwrap();
+    let mut dev = outrigger();
+    dev.env("OUTRIGGER_ARCHIVE_CREDENTIALS", cluster.path("credentials"));
+
+    let (data, port_base) = (cluster.data(), cluster.port_base());
+    let words = ["dev", "--data", &data, "--port-base", &port_base, "--load", "s3://backups/shop"];
+    let (has_started, said) = run_as(dev, &words);
+    assert!(!has_started && said.contains("cannot list s3://backups/shop"), "{said}");
+}
+
+#[test]
+fn export_is_not_taken_for_a_backup() {
+    let cluster = Cluster::new();
+    let export = cluster.path("shop.sqlite");
+    rusqlite::Connection::open(&export).unwrap().execute_batch("CREATE TABLE t (x)").unwrap();
+
+    cluster.fails_to_start(&["--load", &export], "and then run `outrigger import`");
+    assert!(!Path::new(&cluster.data()).exists());
 }

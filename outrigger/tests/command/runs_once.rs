@@ -186,6 +186,35 @@ fn slow_archive_gives_the_rows_of_each_moment_without_the_program() {
 }
 
 #[test]
+fn slow_archive_answers_between_a_switch_and_its_migration() {
+    let Some(cluster) = start("1") else { return };
+    let archive = cluster.path("archive");
+    let log = cluster.path("archiver.log");
+    let mut save = command_for(&cluster);
+    save.args(["save", "--archive", &archive, "--data", &cluster.data()]);
+    let output = fs::File::options().create(true).append(true).open(&log).unwrap();
+    let _archiver = Process::spawn(save.stdout(output), Path::new(&log));
+    wait_until("a backup", || fs::read_to_string(&log).unwrap().contains("Saved and tried"));
+    let (id, _) = add(&cluster, 1, "tea", &[]);
+
+    let program = cluster.path("app/counts.py");
+    let emptying = r#"MIGRATION}, {"name": "empty", "sql": "DELETE FROM counts"}]"#;
+    fs::write(&program, fs::read_to_string(&program).unwrap().replace("MIGRATION}]", emptying))
+        .unwrap();
+    succeed(&cluster, &["upgrade", "--data", &cluster.data()]);
+
+    let lines = cluster.until_told(&["log", "--results", "--archive", &archive], "migration");
+    let entry_of = |line: &str| line.split_whitespace().next()?.parse::<u64>().ok();
+    let until_migration = lines.lines().take_while(|line| !line.contains("migration"));
+    let migration = until_migration.filter_map(entry_of).last().unwrap();
+
+    let names_at =
+        |entry: u64| succeed(&cluster, &["as-of", &archive, &entry.to_string(), "sql", NAMES]);
+    assert_eq!(names(&names_at(migration - 1)), [id]);
+    assert!(names(&names_at(migration)).is_empty());
+}
+
+#[test]
 fn trial_of_an_upgrade_shows_a_new_rule_and_a_new_bug_but_no_new_id() {
     let Some(cluster) = start("1") else { return };
     let first = add(&cluster, 1, "tea", &["Idempotency-Key: k"]).0;

@@ -217,7 +217,7 @@ fn check_links(sql: &Sql, table: &Shape) -> Result<(), Failure> {
         let value = rowid.map(|it| db.query_one(&select, [it], |row| row.get::<_, String>(0))).transpose()?;
         let value = value.map(|it| format!(" = {it}")).unwrap_or_default();
         Ok(Some(format!(
-            "a row of {} has {}{value}, but {parent} has no such row. Import {parent} in the same command, or correct the row",
+            "a row of {} has {}{value}, but {parent} has no such row. Correct the row, or import the missing one in the same command",
             table.name,
             from.join(", ")
         )))

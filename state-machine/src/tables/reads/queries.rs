@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use prost::Message;
+use protocol::internal::SCRATCH_VARIABLE;
 use protocol::internal::live::{Reading, WATCHED};
 use protocol::level;
 use protocol::machine::MAX_RESULT_BYTES;
@@ -25,6 +26,9 @@ use crate::tables::schema::{Declaration, openapi, schedules};
 use crate::tables::sql::{Failure, Mode, Sql, Words, is_damage};
 use crate::tables::work::numbers::micros;
 use crate::tables::work::{Answers, Broken, End, Kind, QUERY_LIMIT, Ran, Rules, Run, too_slow};
+
+const BEFORE_MIGRATIONS: &str = "at this moment, a new version has begun, but its migrations have not run. \
+    Name an earlier or a later moment, or ask with sql";
 
 /// The query for the warnings about a program, and those that it has declared. Its answer has a line for each.
 pub const WARNINGS_QUERY: &str = "outrigger.warnings";
@@ -100,12 +104,13 @@ impl Reader {
         let database = Arc::clone(&self.database);
         let Self { cluster, limit: usual_limit, .. } = *self;
         let mut limit = usual_limit;
-        let ran = self.read(declaration, patience, |sql, index, lacks_room| {
+        let is_sql = query.name == SQL_QUERY;
+        let ran = self.read(declaration, patience, is_sql, |sql, index, lacks_room| {
             if lacks_room {
                 limit = SHORT_QUERY;
             }
             let Invocation { name, args, .. } = &query;
-            if *name == SQL_QUERY {
+            if is_sql {
                 return statement(&database, sql, args, time_ms, limit);
             } else if *name == SIZE_QUERY {
                 return Ok(Ran::Ended(End::Value(used_bytes(sql)?.to_string().into())));
@@ -145,6 +150,7 @@ impl Reader {
         &mut self,
         declaration: &Declaration,
         patience: Instant,
+        is_sql: bool,
         read: impl FnOnce(&Sql, u64, bool) -> rusqlite::Result<Ran>,
     ) -> rusqlite::Result<Ran> {
         let Database { schemas, new_schema, .. } = &*self.database;
@@ -162,8 +168,13 @@ impl Reader {
                 "SELECT entry, (SELECT count(*) FROM outrigger_migrations) FROM outrigger_position";
             let (index, migrations) =
                 sql.own(seen)?.query_one([], |row| <(i64, u32)>::try_from(row))?;
-            if migrations as usize >= declaration.migrations.len() {
+            let is_migrated = migrations as usize >= declaration.migrations.len();
+            // A node that shows the past gets no further entry, so it would wait in vain.
+            let never_migrates = !is_migrated && std::env::var_os(SCRATCH_VARIABLE).is_some();
+            if is_migrated || never_migrates && is_sql {
                 break read(&sql, index.cast_unsigned(), reading.lacks_room)?;
+            } else if never_migrates {
+                break Ran::Ended(End::Failed(BEFORE_MIGRATIONS.to_owned()));
             } else if Instant::now() >= patience {
                 break Ran::Ended(End::Refused(Refusal::new(
                     UNAVAILABLE,
