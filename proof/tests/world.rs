@@ -101,12 +101,21 @@ fn slow_simulation_demands_no_leader_after_a_hidden_second_loss() {
     assert!(report.coverage.seen.contains_key("clusters that have lost a majority"));
 }
 
+/// In this seed, a voter finds that it has missed an upgrade just after another one was lost.
+#[test]
+fn slow_voter_that_was_left_behind_votes_again_after_a_restart() {
+    let seed = 995_040_527;
+    let report = run(seed, &Plan::of(seed, 60).with(Feature::Tables), false).unwrap();
+    assert!(report.coverage.seen.contains_key("restarts of voters that were left behind"));
+}
+
 /// In this seed, the leader has resigned, but a follower with a broken state machine names it for a long time.
 #[test]
 fn refused_node_does_not_start_over_on_the_word_of_a_slow_follower() {
     let seed = 279_936_783;
     let report = run(seed, &Plan::of(seed, 30).with(Feature::Brakes), false).unwrap();
     assert!(report.coverage.seen.contains_key("starts refused because of damage"));
+    assert!(!report.coverage.seen.contains_key("clusters that have lost a majority"));
 }
 
 #[test]

@@ -6,6 +6,8 @@ use std::path::Path;
 
 use rand::RngExt;
 
+use raft::membership::starts::Proof;
+use raft::pipeline::digest_entries::EntriesEvent;
 use raft::wal::Disk;
 use state_machine::machine::{Agenda, Machine as _, Position};
 
@@ -84,7 +86,14 @@ impl World {
 
     /// Requires a leader, then progress, then equal state machines, then a linearizable history.
     pub fn check_recovery(&mut self) {
-        self.run_for(if self.plan.has_programs { PROGRAM_STARTS } else { STARTS });
+        let starts = if self.plan.has_programs { PROGRAM_STARTS } else { STARTS };
+        self.run_for(starts);
+        // Most voters may now lack their program, so only the service is required, and no successor.
+        if self.restart_voters_left_behind() {
+            self.run_for(starts);
+            self.require_progress("progress after the restart");
+            return self.check_linearizable();
+        }
         // No cluster survives that, but what it has answered must be right.
         if self.nemesis.has_hidden_a_loss && self.has_lost_majority() {
             self.coverage.count("clusters that have lost a majority");
@@ -136,6 +145,27 @@ impl World {
         self.check_answers();
         self.check_linearizable();
         self.check_exactly_once();
+    }
+
+    /// A voter that has missed an upgrade gives up its vote. If another is lost at that moment, the
+    /// message of the first tells the operator to restart it. Returns whether one was restarted.
+    fn restart_voters_left_behind(&mut self) -> bool {
+        let members = self.invariants.committed.newest_membership();
+        let is_lost = |voter| !self.places.contains_key(voter);
+        if self.leader().is_some() || !members.is_some_and(|it| it.voters.iter().any(is_lost)) {
+            return false;
+        }
+
+        let mut has_restarted = false;
+        for slot in 0..self.slots.len() {
+            let condition = self.ask_stage(slot, EntriesEvent::Condition);
+            if condition.is_some_and(|it| it.refusal == Some(Proof::LeftBehind)) {
+                self.coverage.count("restarts of voters that were left behind");
+                self.kill_raft(slot);
+                has_restarted = true;
+            }
+        }
+        has_restarted
     }
 
     fn has_lost_majority(&self) -> bool {

@@ -3,6 +3,7 @@
 use super::reports::Majority;
 use super::view::View;
 use crate::consensus::{Index, NodeId};
+use crate::membership::starts::Proof;
 
 /// After this time without progress, a node counts as failed.
 const STALL_MS: u64 = 1_000;
@@ -86,7 +87,7 @@ impl Health {
 pub(super) fn failure(view: &View<'_>, majority: &Majority, missing: &str) -> Option<String> {
     let status = &view.status;
     if let Some(proof) = view.starts.refusal() {
-        return Some(format!("refused: {proof}. {}", way_out(view, majority)));
+        return Some(format!("refused: {proof}. {}", way_out(view, majority, proof)));
     }
     let are_enough = status.membership.is_quorum(|voter| !majority.missing.contains(&voter));
     Some(match majority.leader {
@@ -107,13 +108,17 @@ pub(super) fn failure(view: &View<'_>, majority: &Majority, missing: &str) -> Op
 }
 
 /// Says what a refused node waits for.
-fn way_out(view: &View<'_>, majority: &Majority) -> String {
+fn way_out(view: &View<'_>, majority: &Majority, proof: Proof) -> String {
     let others = majority.missing.iter().filter(|voter| **voter != view.status.id);
     let others: Vec<_> = others.map(|voter| view.name(*voter)).collect();
     let waits = if others.is_empty() { "a leader".to_owned() } else { others.join(", ") };
+    let remedy = if proof == Proof::LeftBehind {
+        "restart this node, and it votes again"
+    } else {
+        "begin a new cluster with --load and the directory of a node that is not refused"
+    };
     format!(
         "It starts over as a new node when the cluster has a majority without it; waiting for \
-         {waits}. If most voters are refused or lost, waiting does not help: begin a new cluster \
-         with --load and the directory of a node that is not refused"
+         {waits}. If most voters are refused or lost, waiting does not help: {remedy}"
     )
 }

@@ -89,6 +89,9 @@ impl Remembered {
         self.own.retain(|earlier| earlier.boot < start.boot);
         self.own.push(start);
         self.own.drain(..self.own.len().saturating_sub(MAX_OWN_STARTS));
+
+        // Its log is sound, and the others may have come to need its vote. If not, it is refused again.
+        self.refusal.take_if(|proof| *proof == Proof::LeftBehind);
     }
 }
 
@@ -151,7 +154,7 @@ impl Starts {
         self.remembered.borrow().peers.get(&peer).copied()
     }
 
-    /// Why this node is refused. A refusal is final for its directory.
+    /// Why this node is refused. A refusal is final for its directory, but a restart ends [`Proof::LeftBehind`].
     pub(crate) fn refusal(&self) -> Option<Proof> {
         self.remembered.borrow().refusal
     }

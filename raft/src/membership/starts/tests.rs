@@ -58,6 +58,22 @@ fn node_is_refused_only_on_proof() {
 }
 
 #[test]
+fn restart_ends_only_the_refusal_for_a_missed_upgrade() {
+    for (proof, afterwards) in [
+        (Proof::LeftBehind, None),
+        (Proof::OtherStart, Some(Proof::OtherStart)),
+        (Proof::Differs, Some(Proof::Differs)),
+    ] {
+        let mut starts = after_boots([1]);
+        starts.refuse(proof);
+
+        let mut stored = starts.remembered.borrow().clone();
+        stored.begin(start(2));
+        assert_eq!(Starts::new(watch::Sender::new(stored)).refusal(), afterwards);
+    }
+}
+
+#[test]
 fn crash_loop_is_no_proof() {
     let mut starts = after_boots(1..=3 * MAX_OWN_STARTS as u64);
     starts.judge(
