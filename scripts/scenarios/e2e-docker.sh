@@ -228,6 +228,15 @@ expect() { # WANTED COMMAND…
 
 # --- Steps ----------------------------------------------------------------------------------------
 
+# Only the long stage compiles in a container. This shows in seconds whether .dockerignore hides a file that it needs.
+check_context() {
+  local included image
+  included=$(grep -roP 'include_(str|bytes)!\("\K[^"]+' outrigger/src | sed 's|/[^/:]*:|/|' | xargs)
+  image=$(printf 'FROM debian:bookworm-slim\nCOPY . /src\nRUN cd /src && cat %s >/dev/null\n' "$included" |
+    docker build --quiet --force-rm --file - .) || fail "the context of the build lacks a file that the code includes"
+  docker rmi "$image" >/dev/null
+}
+
 build() {
   local -a command=(compose build)
   if [[ -n $quick ]]; then
@@ -372,6 +381,7 @@ build_client
 # It computes, while the other steps mostly wait.
 install_package &
 packaging=$!
+check_context
 build
 up 4 5
 step "up with 4 workers: 5 voters"
