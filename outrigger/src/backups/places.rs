@@ -122,12 +122,6 @@ pub(crate) fn open_archive(place: &Path) -> Result<Archive> {
     Ok(Archive::on(Box::new(InDirectory(place.to_owned())), place, Catalogue::of(place)?)?)
 }
 
-/// An export is easily taken for a backup.
-pub(crate) fn is_sqlite_file(path: &Path) -> bool {
-    let mut head = [0; 6];
-    File::open(path).and_then(|mut it| it.read_exact(&mut head)).is_ok() && head == *b"SQLite"
-}
-
 /// Returns the file of a backup. One from a bucket, or one that is encrypted, is written to `copy`.
 pub(crate) fn backup_file(place: &Path, copy: &Path) -> Result<PathBuf> {
     let content = if Address::is_meant(place) {

@@ -24,6 +24,7 @@ use crate::backups::places;
 use crate::backups::save::{Output, SourceArgs, is_standard_output, newest_snapshot_in};
 use crate::backups::scratch::{NeedsProgram, Scratch, without_program};
 use crate::os::error::usage;
+use crate::os::files::is_sqlite_file;
 use crate::os::output::{eprint_line, print_line};
 use crate::os::sweeper;
 use crate::os::waiting::runtime;
@@ -89,7 +90,7 @@ pub(crate) fn read_past(from: &Path, until: Option<Moment>, body: &Path) -> Resu
         read_archive(&archive, until, body)
     } else if until.is_some() || from.is_dir() {
         bail!(usage(format!("{} is no archive of `outrigger save --archive`", from.display())));
-    } else if places::is_sqlite_file(from) {
+    } else if is_sqlite_file(from) {
         bail!(usage(format!(
             "cannot read {}: it is a SQLite file, and no backup of `outrigger save`",
             from.display()

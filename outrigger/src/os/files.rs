@@ -1,7 +1,7 @@
-//! Finds and replaces files.
+//! Finds, recognises and replaces files.
 
 use std::fs::{File, Permissions};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
 
@@ -33,4 +33,10 @@ pub(crate) fn replace(
     new.as_file().sync_all()?;
     new.persist(file)?;
     File::open(directory)?.sync_all()
+}
+
+/// An export is easily taken for a backup.
+pub(crate) fn is_sqlite_file(path: &Path) -> bool {
+    let mut head = [0; 6];
+    File::open(path).and_then(|mut it| it.read_exact(&mut head)).is_ok() && head == *b"SQLite"
 }

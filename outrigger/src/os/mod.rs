@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`error`], [`output`] | the errors that decide an exit code; printing |
 //! | [`shell`], [`variables`] | command lines in hints; misspelt environment variables |
-//! | [`files`], [`logs`] | the durable replacement of a file; log files that grow |
+//! | [`files`], [`logs`] | the kind of a file, and its durable replacement; log files that grow |
 //! | [`git`] | what git knows about a project |
 //! | [`sweeper`] | removes temporary files, also after a kill |
 //! | [`ports`], [`signals`] | ports in use; signals |

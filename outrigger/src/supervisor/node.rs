@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use state_machine::bindings::executable;
 use state_machine::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, LOAD_VARIABLE};
 
-use crate::backups::places::is_sqlite_file;
 use crate::os::error::usage;
+use crate::os::files::is_sqlite_file;
 use crate::os::logs;
 use crate::os::ports::RAFT_OFFSET;
 
