@@ -251,6 +251,29 @@ def test_large_data_goes_up_and_comes_back_in_little_memory(site: Site, s3: Serv
     assert any("uploadId" in path for _, path in s3.requests) and max(peaks.values()) <= MOST_MB
 
 
+def test_dev_loads_a_bucket_into_a_new_directory(site: Site, s3: Server) -> None:
+    site.start(0)
+    with site.load():
+        site.shows(lambda: "Saved and tried" in site.log())
+        site.await_writes()
+    rows = site.rows("--data=node0")
+    backup = f"{site.url}-once/backup"
+    site.run("save", "--data=node0", backup)
+    (site.folder / "backup").write_bytes(s3.read(backup.removeprefix("s3://")))
+    site.shows(lambda: f'"number": {rows[-1][0]}' in site.run("log", "--archive", site.url))
+    site.nodes[0].terminate()
+    site.nodes[0].wait()
+
+    for number, source in enumerate([backup, "backup", site.url]):
+        data = f"--data=dev{number}"
+        flags = ["--detach", "--nodes=1", f"--port-base={site.base}", f"--load={source}"]
+        try:
+            site.run("dev", data, *flags, "--", sys.executable, "app.py")
+            assert site.rows(data) == rows, source
+        finally:
+            site.run("stop", data, code=None)
+
+
 def test_each_mistake_and_each_bad_file_is_named(site: Site, s3: Server) -> None:
     assert "archive_credentials" in site.run("node", "x", f"--archive={site.url}", code=2)
     site.start(0)

@@ -20,6 +20,7 @@ use raft::archive::{Archive, ArchiveError, Catalogue, Shelf};
 
 use crate::os::error::usage;
 use crate::os::output::eprint_line;
+use crate::supervisor::create_directory;
 
 pub(crate) const CREDENTIALS_VARIABLE: &str = "OUTRIGGER_ARCHIVE_CREDENTIALS";
 /// So many files are asked for at a time, because most are small.
@@ -141,9 +142,11 @@ pub(crate) fn backup_file(place: &Path, copy: &Path) -> Result<PathBuf> {
     };
 
     let fetch = || {
+        let content = content?;
+        copy.parent().map_or(Ok(()), create_directory)?;
         let file =
             File::options().write(true).create(true).truncate(true).mode(0o600).open(copy)?;
-        Paced::copy(Counted(content?), &file)
+        Paced::copy(Counted(content), &file)
     };
     fetch().map_err(|error| anyhow!("cannot fetch {}: {error}", place.display()))?;
     Ok(copy.to_owned())
