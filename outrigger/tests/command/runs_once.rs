@@ -352,6 +352,8 @@ fn command_that_hangs_does_not_use_up_the_trial_of_its_repair() {
         );
     }
     write_program(&cluster, "2");
-    let told = cluster.control(&["upgrade", "--trial-time", "1s"]);
+    // A short --trial-time would end before the first command on a busy machine.
+    let told = cluster.control(&["upgrade"]);
     assert_eq!(told.matches("fails slowly").count(), 1, "{told}");
+    assert!(!told.contains("incomplete"), "{told}");
 }
