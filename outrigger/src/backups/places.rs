@@ -14,7 +14,7 @@ use std::time::Instant;
 use anyhow::{Result, anyhow, bail};
 use bucket::{Address, Bucket, Download, KEY_VARIABLE, Secrets, is_sealed, unseal};
 use protocol::client::overview::size_text;
-use protocol::large_file::Paced;
+use protocol::large_file::{self, Paced};
 use protocol::settings::environment;
 use raft::archive::{Archive, ArchiveError, Catalogue, Shelf};
 
@@ -146,7 +146,8 @@ pub(crate) fn backup_file(place: &Path, copy: &Path) -> Result<PathBuf> {
         copy.parent().map_or(Ok(()), create_directory)?;
         let file =
             File::options().write(true).create(true).truncate(true).mode(0o600).open(copy)?;
-        Paced::copy(Counted(content), &file)
+        // A part is of no use, and is no longer encrypted.
+        Paced::copy(Counted(content), &file).inspect_err(|_| drop(large_file::remove(copy)))
     };
     fetch().map_err(|error| anyhow!("cannot fetch {}: {error}", place.display()))?;
     Ok(copy.to_owned())

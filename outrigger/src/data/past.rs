@@ -29,6 +29,7 @@ use crate::backups::succession::{self, Replaced};
 use crate::data::{self, RowChoice};
 use crate::os::error::usage;
 use crate::os::output::{eprint_line, print_line};
+use crate::os::sweeper;
 use crate::os::waiting::{pause, runtime};
 use crate::supervisor::Programs;
 
@@ -121,7 +122,7 @@ pub(crate) fn unpack(Unpack { archive, directory, until, replaces }: &Unpack) ->
     };
     let replaced = Replaced::check(archive, replaces)?;
     let archive = open_archive(archive).map_err(usage)?;
-    let new = tempfile::Builder::new().prefix(".unpack").tempdir_in(parent).map_err(failed)?;
+    let new = sweeper::private_directory_in(parent, "unpack").map_err(failed)?;
     let restored = archive.restore(*until, new.path())?;
     crate::backups::later_effects::note(&archive, &restored, new.path())?;
     replaced.map_or(Ok(()), |replaced| replaced.end(until.is_some()))?;

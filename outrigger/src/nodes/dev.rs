@@ -76,7 +76,13 @@ const NODE_VARIABLES: [&str; 17] = [
 
 impl Dev {
     fn unpack_load(&self, cluster: &mut Cluster) -> Result<()> {
-        if let Some(source) = cluster.load.as_mut().filter(|_| self.load.is_some()) {
+        if self.load.is_none() {
+            return Ok(());
+        }
+        // Otherwise a used port would waste the download, and leave a decrypted copy behind.
+        check_ports(cluster)?;
+
+        if let Some(source) = &mut cluster.load {
             *source = source_of_load(
                 source,
                 (self.until.as_deref(), &self.programs),

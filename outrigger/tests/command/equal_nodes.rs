@@ -1,6 +1,7 @@
 //! Nodes that all have the same settings, as the pods of the chart do.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use crate::harness::cluster::Cluster;
@@ -113,6 +114,8 @@ fn only_the_first_node_loads_what_was_unpacked_and_only_once() {
     fail(&["unpack", &archive, &unpacked, "--until", "999999"], "999999");
     assert!(succeed(&["unpack", &archive, &unpacked]).contains("Unpacked the state after entry"));
     fail(&["unpack", &archive, &unpacked], "exists already");
+    let mode = fs::metadata(&unpacked).unwrap().permissions().mode();
+    assert_eq!(mode & 0o077, 0, "other users can read the data: {mode:o}");
 
     let mut cluster = define(&format!("load = '{unpacked}'"));
     start(&mut cluster);

@@ -2,6 +2,7 @@
 //! has them in a directory, as an operator would copy them out of the bucket.
 
 use std::fs;
+use std::net::TcpListener;
 use std::path::Path;
 
 use serde_json::Value;
@@ -9,6 +10,7 @@ use serde_json::Value;
 use super::rich_sets::{PARTS, RichSet};
 use crate::harness::cluster::Cluster;
 use crate::harness::command::{is_installed, outrigger, run_as};
+use crate::harness::ports::RAFT;
 
 /// The first level whose release has written into a bucket.
 const BUCKETS: protocol::level::Level = 13;
@@ -84,4 +86,37 @@ fn slow_encrypted_archive_and_backup_of_each_release_are_restored() {
         check_restore(&files);
         check_single_backup(&files);
     }
+}
+
+/// Expects that `dev` fails for this reason, and has left no file in its directory.
+fn check_failed_load(cluster: &Cluster, files: &Path, reason: &str) {
+    let mut dev = outrigger();
+    dev.current_dir(files).env(bucket::KEY_VARIABLE, "archive.key");
+    let (data, port_base) = (cluster.data(), cluster.port_base());
+    let words =
+        ["dev", "--data", &data, "--port-base", &port_base, "--load", "bucket/single.backup"];
+    let (has_started, said) = run_as(dev, &words);
+    assert!(!has_started && said.contains(reason), "{said}");
+
+    let left: Vec<_> = fs::read_dir(&data).into_iter().flatten().collect();
+    assert!(left.is_empty(), "{left:?}");
+}
+
+#[test]
+fn load_of_a_damaged_backup_leaves_no_decrypted_part() {
+    let (files, _owner) = RichSet::newest().files();
+    let backup = files.join("bucket/single.backup");
+    let whole = fs::read(&backup).unwrap();
+    fs::write(&backup, &whole[..whole.len() - 1]).unwrap();
+
+    check_failed_load(&Cluster::new(), &files, "cannot fetch");
+}
+
+#[test]
+fn load_on_a_used_port_leaves_no_decrypted_copy() {
+    let (files, _owner) = RichSet::newest().files();
+    let cluster = Cluster::new();
+    let _user = TcpListener::bind(cluster.address(1, RAFT)).unwrap();
+
+    check_failed_load(&cluster, &files, "use other ports");
 }

@@ -56,7 +56,7 @@ impl RichSet {
         })
     }
 
-    fn newest() -> Self {
+    pub(super) fn newest() -> Self {
         Self::all().find(|set| set.commit == NEWEST).expect("the newest release has a rich set")
     }
 
