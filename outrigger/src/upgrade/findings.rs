@@ -137,6 +137,22 @@ impl Findings {
         !is_late && self.comparison.failure.is_none()
     }
 
+    fn spend(&mut self, time: Duration) {
+        self.comparison.time_left = self.comparison.time_left.saturating_sub(time);
+    }
+
+    /// Takes the first run of the old version at an entry, and returns whether the run has hung.
+    fn note_old_run(&mut self, name: &str, has_failed: bool, time: Duration) -> bool {
+        // Such entries would use up the time, and so keep their own repair out.
+        let hangs = has_failed && time > HANGS;
+        if hangs {
+            self.hanging.insert(name.to_owned());
+        } else {
+            self.spend(time);
+        }
+        hangs
+    }
+
     /// Returns the new version's migrations, if they have run, and about the time that they have taken.
     pub(super) async fn compare(
         &mut self,
@@ -149,13 +165,11 @@ impl Findings {
             Invocation::parse(&entry.command).ok().filter(|_| is_command).map_or("", |it| it.name);
         (!self.hanging.contains(name)).then_some(())?;
         let (began, first) = (Instant::now(), Outcome::of(old, subject).await);
-        // Such entries would use up the time, and so keep their own repair out.
-        if first.failure.is_some() && began.elapsed() > HANGS {
+        if self.note_old_run(name, first.failure.is_some(), began.elapsed()) {
             let what = if is_command { name } else { "timer" };
             print(&format!(
                 "The old version fails slowly at entry {logged_at}, so no further {what} is compared.\n"
             ));
-            self.hanging.insert(name.to_owned());
             return None;
         }
         let (new_began, mut second) = (Instant::now(), Outcome::of(new, subject).await);
@@ -167,7 +181,7 @@ impl Findings {
             == (&second.result, &second.deeds, &second.failure);
         let again = if is_same { None } else { Some(Outcome::of(old, subject).await) };
         let again = again.as_ref().unwrap_or(&first);
-        self.comparison.time_left = self.comparison.time_left.saturating_sub(began.elapsed());
+        self.spend(new_began.elapsed());
         self.comparison.first = logged_at;
         let has_old_failed = first.failure.is_some() || again.failure.is_some();
         match second.failure.take() {
@@ -321,5 +335,25 @@ impl fmt::Display for Findings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.comparison.fmt(f)?;
         self.deeds.fmt(f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_slow_failure_of_the_old_version_costs_the_dry_run_no_time() {
+        let limit = 10 * HANGS;
+        for (has_failed, time, hangs, left) in [
+            (true, 20 * HANGS, true, limit),
+            (true, HANGS, false, 9 * HANGS),
+            (false, 20 * HANGS, false, Duration::ZERO),
+        ] {
+            let mut findings = Findings::new(limit);
+            assert_eq!(findings.note_old_run("add", has_failed, time), hangs);
+            assert_eq!(findings.hanging.contains("add"), hangs);
+            assert_eq!(findings.comparison.time_left, left);
+        }
     }
 }

@@ -341,7 +341,7 @@ fn nodes_with_only_the_new_version_join_from_a_snapshot_of_the_old_one() {
 
 /// Found by trying it as a new user would: the trial ran such a command three more times, at 10 s each.
 #[test]
-fn command_that_hangs_does_not_use_up_the_trial_of_its_repair() {
+fn command_that_hangs_runs_only_once_in_the_trial_of_its_repair() {
     let Some(cluster) = start_with("1", &["--state-machine-flags=--answer-timeout-ms=1000"]) else {
         return;
     };
@@ -352,8 +352,6 @@ fn command_that_hangs_does_not_use_up_the_trial_of_its_repair() {
         );
     }
     write_program(&cluster, "2");
-    // A short --trial-time would end before the first command on a busy machine.
     let told = cluster.control(&["upgrade"]);
     assert_eq!(told.matches("fails slowly").count(), 1, "{told}");
-    assert!(!told.contains("incomplete"), "{told}");
 }
