@@ -149,11 +149,14 @@ pub(crate) fn first_index_variable(index: Option<u64>) -> Vec<(&'static str, OsS
     )
 }
 
-/// Checks that the source of `--load` exists.
+/// Checks that the source of `--load` exists, and that this user can reach it.
 pub(crate) fn check_load(source: Option<&Path>) -> Result<()> {
     let Some(source) = source.filter(|it| !bucket::Address::is_meant(it)) else { return Ok(()) };
     let (path, advice) = (source.display(), "Write it to a file first");
-    Err(usage(match source.metadata() {
+
+    // Otherwise a directory that this user cannot enter would look empty.
+    let entered = if source.is_dir() { source.join(".") } else { source.to_owned() };
+    Err(usage(match entered.metadata() {
         Ok(kind) if kind.is_file() && is_sqlite_file(source) => format!(
             "{path} is a SQLite file, and --load needs a backup of `outrigger save`. \
              Start without --load, and then run `outrigger import`"
@@ -161,6 +164,9 @@ pub(crate) fn check_load(source: Option<&Path>) -> Result<()> {
         Ok(kind) if kind.is_file() || kind.is_dir() => return Ok(()),
         Ok(_) => format!("{path} is not a file (--load). {advice}"),
         Err(_) if source == Path::new("-") => format!("--load cannot read a pipe. {advice}"),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            format!("cannot read {path} (--load): {error}. Give it to this user with `chown -R`")
+        }
         Err(error) => format!("cannot read {path} (--load): {error}"),
     }))
 }

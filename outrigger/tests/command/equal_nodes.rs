@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use crate::harness::cluster::Cluster;
-use crate::harness::command::{fail, outrigger, run, succeed};
+use crate::harness::command::{fail, is_installed, outrigger, run, run_as, succeed};
 use crate::harness::ports::{GOSSIP, RAFT};
 use crate::harness::process::Process;
 use crate::harness::settings::IMPATIENT;
@@ -126,6 +126,30 @@ fn only_the_first_node_loads_what_was_unpacked_and_only_once() {
     cluster.node(1).launch(&[]);
     until_ready(&cluster);
     assert_eq!(cluster.succeed(1, &["get", "color"]), "red");
+}
+
+#[test]
+fn directory_that_the_user_cannot_enter_is_not_taken_for_empty() {
+    let cluster = Cluster::new();
+    let unpacked = cluster.path("unpacked");
+    fs::create_dir(&unpacked).unwrap();
+    fs::set_permissions(&unpacked, fs::Permissions::from_mode(0o600)).unwrap();
+
+    let mut dev = outrigger();
+    if rustix::process::geteuid().is_root() {
+        if !is_installed("setpriv") {
+            return;
+        }
+        // Without these rights, permissions hold for root too.
+        let rights = "-dac_override,-dac_read_search";
+        dev = Command::new("setpriv");
+        dev.args(["--inh-caps", rights, "--bounding-set", rights, env!("CARGO_BIN_EXE_outrigger")]);
+    }
+    let (data, port_base) = (cluster.data(), cluster.port_base());
+    let words = ["dev", "--data", &data, "--port-base", &port_base, "--load", &unpacked];
+    let (has_started, said) = run_as(dev, &words);
+
+    assert!(!has_started && said.contains("Give it to this user"), "{said}");
 }
 
 #[test]
