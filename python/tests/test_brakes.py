@@ -2,9 +2,12 @@
 
 import contextlib
 import json
+import os
+import signal
 import subprocess
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -127,6 +130,47 @@ def test_rollback_bars_the_bad_files_and_keeps_the_workflows_that_do_not_fit(
         assert it.call("note", text="x") == "old"
         it.outrigger("upgrade")
         assert it.call("note", text="x") == "bad"
+
+
+@contextlib.contextmanager
+def without_a_leader(it: Billing) -> Iterator[None]:
+    """Freezes `raft` on two of three nodes."""
+    rows = [row.split() for row in it.outrigger("ps").splitlines()]
+    frozen = [int(row[2]) for row in rows if row[1:2] == ["raft"] and row[0] != "node1"]
+    with contextlib.ExitStack() as stack:
+        for pid in frozen:
+            os.kill(pid, signal.SIGSTOP)
+            stack.callback(os.kill, pid, signal.SIGCONT)
+        eventually(lambda: assert_no_leader(it))
+        yield
+
+
+def assert_no_leader(it: Billing) -> None:
+    """A leader would refuse this rollback for its version."""
+    said = it.outrigger("rollback", "--to=0123456789abcdef", "--timeout-ms=2000", code=1)
+    assert "not the leader" in said
+
+
+def test_commands_of_an_operator_wait_for_the_end_of_an_election(tmp_path: Path) -> None:
+    it = Billing(tmp_path)
+    commands = [
+        ["rollback"],
+        ["pause", "--effects"],
+        ["sql", "--write", "INSERT INTO notes VALUES ('by hand')"],
+    ]
+    with it.running(3), ThreadPoolExecutor() as pool:
+        it.write(('return "old"', 'return "bad"'))
+        it.outrigger("upgrade")
+
+        with without_a_leader(it):
+            runs = [pool.submit(it.outrigger, *words, "--timeout-ms=60000") for words in commands]
+            # It has begun later, so the others have found no leader either.
+            assert_no_leader(it)
+
+        for run in runs:
+            assert "Success" in run.result()
+        assert it.column(NOTES) == ["by hand"]
+        assert it.call("note", text="x") == "old"
 
 
 def test_restore_lists_later_effects_and_lets_single_ones_go(tmp_path: Path) -> None:

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::error::CliError;
 use super::output::{Report, row, table};
-use super::own_tables::leader;
+use super::own_tables::{self, leader};
 use crate::{Client, Options};
 
 /// Time between two questions for the members of a new cluster.
@@ -239,7 +239,7 @@ pub(super) async fn run(client: &Client, action: Option<Action>) -> Result<Repor
 
 async fn change(client: &Client, change: Change) -> Result<Report, CliError> {
     let (words, request) = (change.to_string(), Request::ChangeAccess { change });
-    let index: u64 = leader(client).await?.call(&request, client.options().timeout).await?;
+    let index: u64 = own_tables::write(client, &request, client.options().timeout).await?;
     // Each node asks the leader at once. The others follow within 2 s.
     let Options { credentials, connect_timeout, .. } = client.options();
     let tell = async |at| {

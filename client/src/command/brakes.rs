@@ -77,7 +77,7 @@ impl Target {
             return selection::set_pause(client, version, true).await;
         }
         let request = Request::Pause { function: self.function.clone(), user: this_user() };
-        let is_new: bool = leader(client).await?.call(&request, client.options().timeout).await?;
+        let is_new: bool = own_tables::write(client, &request, client.options().timeout).await?;
         let (what, since) = (subject(self.function.as_deref()), Instant::now());
         let mut running = self.running(client).await;
         while running > 0 && since.elapsed() < SHORT_WAIT {
@@ -114,7 +114,7 @@ impl Target {
         }
         let request = Request::Resume { function: self.function.clone(), user: this_user() };
         let was_paused: bool =
-            leader(client).await?.call(&request, client.options().timeout).await?;
+            own_tables::write(client, &request, client.options().timeout).await?;
         let (what, brakes) =
             (subject(self.function.as_deref()), state(client).await.unwrap_or_default());
         let mut left: Vec<_> = brakes.pauses().map(|(function, _)| subject(function)).collect();
@@ -153,7 +153,7 @@ impl Stop {
 
         let request = Request::Overrule { note: note.trim().to_owned(), user: this_user() };
         let was_fenced: bool =
-            leader(client).await?.call(&request, client.options().timeout).await?;
+            own_tables::write(client, &request, client.options().timeout).await?;
         let text = if was_fenced {
             "Success! This cluster takes writes and performs effects again. It lacks all that its successor has done. If that still runs, stop it now"
         } else {
@@ -166,7 +166,7 @@ impl Stop {
 impl Back {
     pub(super) async fn run(self, client: &Client) -> Result<Report, CliError> {
         let request = Request::Rollback { to: self.to, is_forced: self.force, user: this_user() };
-        let done: Rollback = leader(client).await?.call(&request, ROLLBACK_LIMIT).await?;
+        let done: Rollback = own_tables::write(client, &request, ROLLBACK_LIMIT).await?;
         let Rollback { version, barred, staying } = done;
         wait_for(client, version).await?;
         let earlier = state(client).await.ok().and_then(|it| it.earlier.last().copied());

@@ -72,7 +72,11 @@ pub(super) async fn ask(
     client: &Client,
     request: &EffectsRequest,
 ) -> Result<EffectsAnswer, CliError> {
-    let leader = nodes::leader(client).await?;
+    let leader = if *request == EffectsRequest::List {
+        nodes::leader(client).await?
+    } else {
+        nodes::elected(client).await?
+    };
     let answer = nodes::call(client.options(), &leader, async |node| {
         node.effects(tarpc::context::current(), request.clone()).await
     });
@@ -103,7 +107,7 @@ pub(super) async fn run(
         Action::AfterRestore { format } => return later_effects::run(client, format, output).await,
         Action::Release { id } => {
             let (leader, request) =
-                (own_tables::leader(client).await?, Request::ReleaseEffect { id: id.clone() });
+                (own_tables::elected(client).await?, Request::ReleaseEffect { id: id.clone() });
             leader.call::<EffectsAnswer>(&request, client.options().timeout).await?;
             return Ok(Report::new(
                 format!("Success! {id} is tried now"),

@@ -7,13 +7,13 @@ use serde_json::json;
 
 use super::error::CliError;
 use super::output::Report;
-use super::own_tables::leader;
+use super::own_tables;
 use crate::Client;
 
 pub(super) async fn run(client: &Client, limit_mib: Option<u64>) -> Result<Report, CliError> {
-    let (leader, request) = (leader(client).await?, Request::History { limit_mib });
+    let request = Request::History { limit_mib };
     let Retention { limit_bytes, bytes, first_revision, revision, .. } =
-        leader.call(&request, client.options().timeout).await?;
+        own_tables::write(client, &request, client.options().timeout).await?;
     let limit_bytes = limit_bytes.unwrap_or(DEFAULT_HISTORY_BYTES);
     // The newest page does not count yet.
     let size = if bytes == 0 { "only its newest changes".to_owned() } else { size_text(bytes) };

@@ -7,7 +7,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use protocol::client::health::{MonitorServiceClient, Topic, connect_monitor};
 use serde::de::DeserializeOwned;
 use tarpc::client::RpcError;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::error::CliError;
 use crate::retry::Attempted;
@@ -15,6 +15,8 @@ use crate::{Client, Endpoint, NodeStatus, Options};
 
 /// A node waits up to a second for the others.
 const REPORT_LIMIT: Duration = Duration::from_secs(3);
+/// How often the nodes are asked while none of them leads.
+pub(super) const ELECTION_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the status of each node. Fails unless one of them answers.
 pub(super) async fn statuses(client: &Client) -> Result<Vec<Attempted<NodeStatus>>, CliError> {
@@ -30,6 +32,18 @@ pub(super) async fn statuses(client: &Client) -> Result<Vec<Attempted<NodeStatus
 pub(super) async fn leader(client: &Client) -> Result<(Endpoint, NodeStatus), CliError> {
     let all = statuses(client).await?.into_iter().filter_map(|(at, it)| Some((at, it.ok()?)));
     Ok(all.max_by_key(|(_, it)| (it.is_leader(), it.term)).expect("a node has answered"))
+}
+
+/// Like [`leader`], but waits for the end of an election, at most for the client's timeout.
+pub(super) async fn elected(client: &Client) -> Result<(Endpoint, NodeStatus), CliError> {
+    let deadline = client.deadline();
+    loop {
+        let best = leader(client).await?;
+        if best.1.is_leader() || Instant::now() >= deadline {
+            return Ok(best);
+        }
+        sleep(ELECTION_INTERVAL).await;
+    }
 }
 
 /// Makes a call that an older release may lack.

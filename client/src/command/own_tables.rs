@@ -1,10 +1,12 @@
 //! Reads the node's own tables with SQL, and changes them with [edits](protocol::internal::edits).
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::anyhow;
 use protocol::client::archive::Base64;
 use protocol::client::operator::{Operator, Request};
+use protocol::compat::lacks_leader;
 use protocol::internal::edits::{Edit, Edited};
 use protocol::internal::functions::Functions;
 use protocol::internal::shortened;
@@ -13,10 +15,11 @@ use protocol::machine::tables::{self, SQL_QUERY};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
 use super::error::CliError;
 use super::{nodes, quoting};
-use crate::{Client, Error, Options, Refusal};
+use crate::{Client, Endpoint, Error, Options, Refusal};
 
 const NO_TABLES: &str = "only a program with tables has workflows";
 /// A page ends after so many bytes of long values, because an answer has a limit.
@@ -28,9 +31,34 @@ pub(super) fn failure(text: &str) -> CliError {
 }
 
 pub(super) async fn leader(client: &Client) -> Result<Operator, CliError> {
-    let ((at, _), options) = (nodes::leader(client).await?, client.options());
-    let Options { credentials, cluster, connect_timeout, .. } = options;
-    Ok(Operator::connect(&at, credentials.as_ref(), *cluster, *connect_timeout).await?)
+    connect(client, &nodes::leader(client).await?.0).await
+}
+
+/// For a change, which only a leader can make.
+pub(super) async fn elected(client: &Client) -> Result<Operator, CliError> {
+    connect(client, &nodes::elected(client).await?.0).await
+}
+
+async fn connect(client: &Client, at: &Endpoint) -> Result<Operator, CliError> {
+    let Options { credentials, cluster, connect_timeout, .. } = client.options();
+    Ok(Operator::connect(at, credentials.as_ref(), *cluster, *connect_timeout).await?)
+}
+
+/// Makes a call that writes one entry. If the node has ceased to lead, its successor gets the call.
+pub(super) async fn write<T: DeserializeOwned>(
+    client: &Client,
+    request: &Request,
+    limit: Duration,
+) -> Result<T, CliError> {
+    let deadline = client.deadline();
+    loop {
+        match elected(client).await?.call(request, limit).await {
+            Err(error) if lacks_leader(&error) && Instant::now() < deadline => {
+                sleep(nodes::ELECTION_INTERVAL).await;
+            }
+            answer => return Ok(answer?),
+        }
+    }
 }
 
 pub(super) async fn select<T: DeserializeOwned>(
@@ -100,7 +128,7 @@ pub(super) async fn functions(client: &Client) -> Option<Functions> {
 
 /// Lets the leader write an edit. It is not sent again, because a message would then arrive twice.
 pub(super) async fn edit(client: &Client, edit: &Edit) -> Result<Value, CliError> {
-    let (leader, edit) = (leader(client).await?, Base64::of(&edit.encode()));
+    let (leader, edit) = (elected(client).await?, Base64::of(&edit.encode()));
     match leader.call(&Request::Edit { edit }, client.options().timeout).await? {
         Edited::Done { result, .. } => Ok(result),
         Edited::Refused(why) => Err(failure(&why)),

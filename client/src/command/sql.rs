@@ -114,7 +114,7 @@ impl Sql {
         statement: String,
         style: Style,
     ) -> Result<Report, CliError> {
-        let (leader, limit) = (super::own_tables::leader(client).await?, client.options().timeout);
+        let (leader, limit) = (super::own_tables::elected(client).await?, client.options().timeout);
         let try_out = async || {
             let edit = Base64::of(&Edit::Sql { script: statement.clone(), is_dry: true }.encode());
             leader.call::<Edited>(&Request::Edit { edit }, limit).await
@@ -139,11 +139,12 @@ impl Sql {
                 return Err(refused("nothing was changed"));
             }
         }
-        let leader = super::own_tables::leader(client).await?;
+        let leader = super::own_tables::elected(client).await?;
         // An older node does not know this call.
         let note = Request::NoteUser { user: this_user(), what: "`sql --write`".to_owned() };
         drop(leader.call::<Value>(&note, limit).await);
-        let rows: Rows = leader.call(&Request::WriteSql { statement }, limit).await?;
+        let rows: Rows =
+            super::own_tables::write(client, &Request::WriteSql { statement }, limit).await?;
         rows.report(&format!("Success! Changed rows: {}", rows.changes), style)
     }
 }

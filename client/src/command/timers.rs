@@ -151,7 +151,7 @@ async fn change(client: &Client, which: Which, is_retry: bool) -> Result<Changed
     selection.only = which.id;
     let (mut began, mut last) = (None, None);
     loop {
-        let node = leader(client).await?;
+        let node = own_tables::elected(client).await?;
         let listing = list(client, &node, selection.clone(), last).await?.listing;
         let (began, mut old) = (*began.get_or_insert(listing.applied_index), listing.failed);
         // What fails again moves to the end of the list.

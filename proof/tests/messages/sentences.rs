@@ -1,8 +1,10 @@
 //! `protocol` says and recognises the texts in `sentences.txt`. The other crates test their own.
 
+use protocol::client::operation::OperationError;
+use protocol::client::operator::CallError;
 use protocol::client::overview::{CommandRow, MAX_ROWS, NodeRow, Overview, Verdict};
-use protocol::client::{MemberStatus, NodeStatus, SubmitError};
-use protocol::compat::{Fault, MachineState, Resignation};
+use protocol::client::{LeaderHint, MemberStatus, NodeStatus, SubmitError};
+use protocol::compat::{Fault, MachineState, Resignation, lacks_leader};
 use protocol::level;
 use protocol::machine::failure::{blames_command, is_at_entries};
 use protocol::machine::versions::Version;
@@ -18,6 +20,22 @@ fn recorded_refusals_are_said_and_recognised() {
     assert_eq!(SubmitError::sequence_reused(7), reused);
     assert_eq!((no_room.is_no_room(), no_room.is_sequence_reused()), (true, false));
     assert_eq!((reused.is_no_room(), reused.is_sequence_reused()), (false, true));
+}
+
+#[test]
+fn recorded_failures_of_calls_lack_a_leader() {
+    let hint = LeaderHint { node: 7, address: "127.0.0.1:6004".to_owned() };
+    for (name, error) in [
+        ("call/no-leader", OperationError::NotLeader { hint: None }),
+        ("call/other-leader", OperationError::NotLeader { hint: Some(hint) }),
+        ("call/busy", OperationError::Busy),
+    ] {
+        assert_eq!(error.to_string(), sentence(name));
+        assert!(lacks_leader(&CallError::Failed(error.to_string())), "{name}");
+    }
+
+    let undecided = OperationError::Unknown { reason: sentence("call/no-leader").to_owned() };
+    assert!(!lacks_leader(&CallError::Failed(undecided.to_string())));
 }
 
 #[test]

@@ -13,7 +13,7 @@ mod words;
 pub use capabilities::Capabilities;
 pub use machine::{Fault, MachineState, blamed_error, is_error_line, is_place_of_panic, is_sync};
 pub use node::{MEMBER_CONNECTED, Resignation, Role, Seat, finds_peers};
-pub use refusals::NOT_ALLOWED;
+pub use refusals::{NOT_ALLOWED, lacks_leader};
 pub use requests::MachineRequest;
 pub use words::{
     ProgramLine, UnsupportedType, VersionRefusal, advice_for_executable, lacks_effect, log_message,

@@ -1,5 +1,7 @@
 //! Refusals that are no variants of [`SubmitError`], because released clients could not decode them.
 
+use crate::client::operation::OperationError;
+use crate::client::operator::CallError;
 use crate::client::{NO_ROOM, QueryError, SubmitError, WatchError};
 
 /// Begins the reason of a request that the token or certificate does not allow.
@@ -29,6 +31,15 @@ impl SubmitError {
     pub fn is_sequence_reused(&self) -> bool {
         matches!(self, Self::Refused { reason } if reason.ends_with(SEQUENCE_REUSED))
     }
+}
+
+/// Whether the node has refused a call's entry because it does not lead, or is handing over.
+pub fn lacks_leader(error: &CallError) -> bool {
+    let CallError::Failed(text) = error else { return false };
+    let without_hint = text.split_once("; the leader is at ").map_or(&**text, |it| it.0);
+
+    without_hint == OperationError::NotLeader { hint: None }.to_string()
+        || *text == OperationError::Busy.to_string()
 }
 
 macro_rules! not_allowed {
