@@ -44,7 +44,8 @@ async fn connect(client: &Client, at: &Endpoint) -> Result<Operator, CliError> {
     Ok(Operator::connect(at, credentials.as_ref(), *cluster, *connect_timeout).await?)
 }
 
-/// Makes a call that writes one entry. If the node has ceased to lead, its successor gets the call.
+/// Makes a call that writes one entry, and repeats it while it is refused for lack of a leader.
+/// It does not wait for a leader first, because a follower forwards some calls.
 pub(super) async fn write<T: DeserializeOwned>(
     client: &Client,
     request: &Request,
@@ -52,7 +53,7 @@ pub(super) async fn write<T: DeserializeOwned>(
 ) -> Result<T, CliError> {
     let deadline = client.deadline();
     loop {
-        match elected(client).await?.call(request, limit).await {
+        match leader(client).await?.call(request, limit).await {
             Err(error) if lacks_leader(&error) && Instant::now() < deadline => {
                 sleep(nodes::ELECTION_INTERVAL).await;
             }

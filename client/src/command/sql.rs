@@ -114,10 +114,11 @@ impl Sql {
         statement: String,
         style: Style,
     ) -> Result<Report, CliError> {
-        let (leader, limit) = (super::own_tables::elected(client).await?, client.options().timeout);
+        let limit = client.options().timeout;
         let try_out = async || {
             let edit = Base64::of(&Edit::Sql { script: statement.clone(), is_dry: true }.encode());
-            leader.call::<Edited>(&Request::Edit { edit }, limit).await
+            let leader = super::own_tables::elected(client).await?;
+            Ok::<Edited, CliError>(leader.call(&Request::Edit { edit }, limit).await?)
         };
         let rows_of = |edited| match edited {
             Edited::Done { result, .. } => {

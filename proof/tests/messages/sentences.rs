@@ -34,6 +34,9 @@ fn recorded_failures_of_calls_lack_a_leader() {
         assert!(lacks_leader(&CallError::Failed(error.to_string())), "{name}");
     }
 
+    let of_pause = format!("{}. `outrigger status` shows what is paused", sentence("call/busy"));
+    assert!(lacks_leader(&CallError::Failed(of_pause)));
+
     let undecided = OperationError::Unknown { reason: sentence("call/no-leader").to_owned() };
     assert!(!lacks_leader(&CallError::Failed(undecided.to_string())));
 }

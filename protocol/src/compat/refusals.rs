@@ -36,10 +36,10 @@ impl SubmitError {
 /// Whether the node has refused a call's entry because it does not lead, or is handing over.
 pub fn lacks_leader(error: &CallError) -> bool {
     let CallError::Failed(text) = error else { return false };
-    let without_hint = text.split_once("; the leader is at ").map_or(&**text, |it| it.0);
+    let refusals = [OperationError::NotLeader { hint: None }, OperationError::Busy];
 
-    without_hint == OperationError::NotLeader { hint: None }.to_string()
-        || *text == OperationError::Busy.to_string()
+    // The leader's address, or advice, can follow.
+    refusals.iter().any(|refusal| text.starts_with(&refusal.to_string()))
 }
 
 macro_rules! not_allowed {
