@@ -53,6 +53,7 @@ fn requests(encoding: Encoding) -> Vec<Vec<u8>> {
         cluster: format!("{:032x}", 0x00c0_ffee),
         node: node(0xa1),
         dir: "/data/machine/program",
+        edition: crate::tables::EDITION,
     };
     let others = (3..).zip(&others).map(|(id, request)| request.encode(encoding, id));
     let messages = [hello.encode(encoding, 1), apply(encoding)].into_iter().chain(others);

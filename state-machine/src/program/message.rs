@@ -115,6 +115,8 @@ pub(crate) enum Request<'a> {
         cluster: String,
         node: String,
         dir: &'a str,
+        /// Tells a package that this node guards tables which have run without the edition. Release 0.1.22 does not.
+        edition: u16,
     },
     Query {
         #[serde(skip)]

@@ -13,7 +13,7 @@ use crate::program::limits::{DEFAULT_LINE_BYTES, MIN_LINE_BYTES, START_FACTOR};
 use crate::program::message::{Answer, Encoding, MAX_LINE_BYTES, PROTOCOL, Request};
 use crate::program::running::Running;
 use crate::program::{Launcher, ProgramError};
-use crate::tables::Declaration;
+use crate::tables::{Declaration, EDITION};
 use crate::versions::choice::{Choice, Plan};
 use crate::versions::{Introduction, Package};
 
@@ -55,6 +55,7 @@ impl<L: Launcher> Instance<L> {
             cluster: format!("{:032x}", owner.cluster),
             node: format!("{:016x}", owner.node),
             dir: &own_directory.to_string_lossy(),
+            edition: EDITION,
         };
         // The limit is short at first, because the usual cause of silence is a missing flush.
         let limit = self.answer_limit * if self.is_hello_slow { START_FACTOR } else { 1 };

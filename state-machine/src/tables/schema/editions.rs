@@ -11,7 +11,7 @@ use crate::machine::MachineError;
 use crate::tables::import::shape::{Column, Shape};
 use crate::tables::sql::{Sql, failure, quoted};
 
-pub(super) const KNOWN: u16 = 2027;
+pub(crate) const KNOWN: u16 = 2027;
 const TIME: &str =
     "[0-9][0-9][0-9][0-9]-[01][0-9]-[0-3][0-9] [0-2][0-9]:[0-5][0-9]:[0-5][0-9].[0-9][0-9][0-9]";
 /// Most columns that one statement looks at, and that an error names.
