@@ -12,7 +12,7 @@
 set -uo pipefail
 cd "${BASH_SOURCE[0]%/*}/.." || exit 1
 
-previous_release=a4231c1b
+previous_release=11a38790
 record=scripts/checks/record.py
 
 usage() {
