@@ -128,7 +128,7 @@ def test_async_effects_share_one_event_loop_that_also_runs_between_them(worker: 
 
 
 def test_inspect_says_whether_waiting_work_could_begin_and_begins_none(worker: Worker) -> None:
-    worker.send({"op": "hello"})
+    worker.send({"op": "hello", "edition": 2027})
     assert worker.receive()["can"] == ["tables", "inspect"]
     for kind, name, args, error in [
         ("effect", "charge", {"order": 1}, None),
@@ -144,7 +144,7 @@ def test_inspect_says_whether_waiting_work_could_begin_and_begins_none(worker: W
 
 
 def test_only_effects_with_a_limit_share_a_process(worker: Worker) -> None:
-    worker.send({"op": "hello"})
+    worker.send({"op": "hello", "edition": 2027})
     assert worker.receive()["tables"]["effects"] == {
         "meet_in_threads": {"at_once": 500}, "meet_in_loop": {"at_once": 500, "per_second": 0.5},
         "do": {"at_once": 1}, "do_async": {"at_once": 1}}

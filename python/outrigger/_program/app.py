@@ -60,11 +60,14 @@ _LEVEL_OF_EXACT_TYPES = 8
 # The functions that a kind of run can name, where that is more than the functions of its own kind.
 _CALLABLE_AS = {"timer": ("timer", "command"), "step": ("timer", "command")}
 _ASKED_AS = {"command": "timer", "timer": "timer", "effect": "effect", "workflow": "start"}
-_NO_TIMES = (
-    "in SQL, a datetime of this App is another text than CURRENT_TIMESTAMP, so comparisons can miss "
-    'rows. Write App(…, edition=2027), and convert stored times as docs/reference/editions.md shows. '
-    'To keep the present text, write times="rfc3339"')
 _EDITION = 2027
+_NEEDS_EDITION = (
+    "this App names no edition, and a node of release 0.1.22 or earlier would change the rules of its tables "
+    "unchecked. With the package outrigger 0.1.22, add edition=2027 by the steps of docs/reference/editions.md. "
+    "Or upgrade the node to 0.2.0 or later")
+_OLDER_TIMES = (
+    'times="rfc3339" is not supported: a time is stored as SQLite writes it. Replace it with edition=2027, '
+    "and convert stored times as docs/reference/editions.md shows")
 
 
 class App:
@@ -93,8 +96,8 @@ class App:
         if edition and times == "rfc3339":
             raise ValueError(f'the edition {edition} stores times as SQLite does. Remove times="rfc3339", '
                              "and convert stored times as docs/reference/editions.md shows")
-        self._edition = edition
-        self._times: Times | None = "sqlite" if edition else times
+        self._edition, self._names_edition, self._named_times = _EDITION, edition is not None, times
+        self._times: Times | None = "sqlite"
         creator = sys._getframe(1).f_globals
         self.name, self._module, self._cluster = name, creator.get("__name__"), ""
         if isinstance(migrations, Mapping):
@@ -327,6 +330,9 @@ class App:
             os._exit(0)  # Python would wait for the threads of effects that hang.
 
     def _hello(self, request: Request) -> dict[str, Any]:
+        if request.edition is None and not self._names_edition:
+            return {"error": _NEEDS_EDITION}
+
         self._cluster, tables = request.cluster, self._declare()
         files = _Files(type("App", (), {"__module__": self._module})())
         if files.late:
@@ -346,13 +352,15 @@ class App:
         tables: dict[str, Any] = {
             **self._migrations, "commands": {}, "queries": {}, "schemas": shared,
             "functions": {kind: [name for name, it in self._kinds.items() if it == kind] for kind in ("timer", "outcome", "effect")},
-            "schedules": self._schedules, "warnings": [] if self._times else [_NO_TIMES],
+            "schedules": self._schedules, "edition": _EDITION, "lacks_models": "sqlalchemy" not in sys.modules,
             "flaws": [flaw for _, it in described for flaw in it.flaws]}
         for (kind, it), args, result in zip(public, schemas[::2], schemas[1::2]):
             tables["commands" if kind == "command" else "queries"][it.name] = {
                 "description": inspect.getdoc(it.function), "args": args, "result": result}
-        if self._edition:
-            tables["edition"], tables["lacks_models"] = self._edition, "sqlalchemy" not in sys.modules
+        if not self._names_edition:
+            tables["assumes_edition"] = True  # Tables that have run without the edition must not follow it unasked.
+        if self._named_times == "rfc3339":
+            tables["flaws"].append(_OLDER_TIMES)  # It is no error, because a kept version with it must start.
         if self._limits:
             tables["effects"] = self._limits
         for name, fields in self._workflows.items():

@@ -33,6 +33,7 @@ class Request(msgspec.Struct):
     op: str = ""
     id: int = 0
     cluster: str = ""
+    edition: int | None = None  # In `hello`, from release 0.2.0 on.
     kind: str = ""
     name: str = ""
     args: msgspec.Raw = msgspec.Raw(b"{}")
