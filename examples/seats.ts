@@ -2,7 +2,6 @@ import { App, Refused } from 'outrigger';
 
 const app = new App('seats', {
   migrations: { 1: 'CREATE TABLE seats (seat INTEGER PRIMARY KEY, guest TEXT) STRICT' },
-  edition: 2027,
 });
 
 // Types are gone at run time, so this checks what clients send. A schema of Zod works, too.

@@ -353,13 +353,12 @@ export interface AppOptions {
    * bundler can change that name.
    */
   refusals?: readonly RefusalClass[] | Readonly<Record<string, RefusalClass>>;
-  /** Chooses the present rules, so a new program should name it. Without it, those of earlier releases hold. */
-  edition?: 2027 | undefined;
   /**
-   * The text of a `Date` in SQL, for a program without the edition. 'sqlite' is that of the edition and
-   * of `CURRENT_TIMESTAMP`. 'rfc3339' is the default, such as `2026-01-01 12:00:00.000000Z`. Stored rows
-   * keep their text, so a change needs a migration.
+   * A new program leaves it out. Tables that have run without the edition under an earlier release wait for a
+   * version that names it; see docs/reference/editions.md.
    */
+  edition?: 2027 | undefined;
+  /** @deprecated Remove it. A new version with 'rfc3339' is refused; see docs/reference/editions.md. */
   times?: 'sqlite' | 'rfc3339' | undefined;
 }
 type RefusalClass = new (...all: any) => Refused;
@@ -370,7 +369,7 @@ type RefusalClass = new (...all: any) => Refused;
  * The leader runs each command, timer and outcome, and all nodes repeat what it wrote. So it may use
  * the clock and any library. It runs again if its leader fails first: act outside only in an effect.
  * @example
- * const app = new App('cinema', { migrations: 'migrations', edition: 2027 });
+ * const app = new App('cinema', { migrations: 'migrations' });
  */
 export class App {
   constructor(name: string, options: AppOptions);

@@ -47,7 +47,7 @@ cd "$work/user"
 echo '{}' >package.json
 npm install --silent --no-audit "./$(npm pack --silent "$repository/typescript")"
 
-tests=(test/{amounts,app,cases,client,edition,effects,failures,judge,refactoring,trips,values,watch,web,workflows}.test.js "$repository/typescript/test/reference.test.js")
+tests=(test/{amounts,app,cases,client,edition,effects,failures,judge,refactoring,trips,turns,values,watch,web,workflows}.test.js "$repository/typescript/test/reference.test.js")
 lacks esbuild "typescript in a bundle" || tests+=(test/bundle.test.js)
 lacks openssl "typescript on a cluster" || tests+=(test/cluster.test.js)
 if ! lacks tsc "types and manual of TypeScript"; then

@@ -3,14 +3,13 @@
 const { resolve } = require('./builtins.js').path;
 const { inspect } = require('./builtins.js').util;
 const { isAsyncFunction, isGeneratorFunction, isMap } = require('./builtins.js').types;
-const { EDITION } = require('./edition.js');
 const { limitsOf, planOf } = require('./effects.js');
 const { IS_MINIFIED, REFUSALS, Refused, nameByKeys } = require('./errors.js');
 const { directoryOfCaller } = require('./files.js');
 const { Handle } = require('./handle.js');
 const { isPlainObject, typeOf } = require('./json.js');
 const { checkOptions } = require('./options.js');
-const { Program } = require('./program.js');
+const { EDITION, Program } = require('./program.js');
 const { serve } = require('./serve.js');
 const { isValidator } = require('./validators.js');
 const { toMs } = require('./values.js');
@@ -28,10 +27,6 @@ const EFFECT_OPTIONS = [
   'key',
   'dropped',
 ];
-const NO_TIMES =
-  'in SQL, a Date of this App is another text than CURRENT_TIMESTAMP, so comparisons can miss rows. ' +
-  'Give the App edition: 2027, and convert stored times as docs/reference/editions.md shows. ' +
-  "To keep the present text, write times: 'rfc3339'";
 const NO_NAMES =
   'a minifier has renamed the classes of this App, so clients get other names for its refusals. ' +
   'Write refusals: { Taken } in place of refusals: [Taken]';
@@ -45,20 +40,16 @@ class App {
   constructor(name, options) {
     if (typeof name !== 'string') throw new TypeError('write new App(NAME, { migrations })');
     checkOptions(`the app ${name}`, options, ['migrations', 'refusals', 'edition', 'times']);
-    const { migrations, refusals = {}, edition } = options;
-    const times = timesOf(options);
+    const { migrations, refusals = {} } = options;
+    checkEdition(options);
     const classes = listRefusals(refusals);
-    const warnings = times ? [] : [NO_TIMES];
-    if (IS_MINIFIED && classes.length && !isPlainObject(refusals)) {
-      if (edition) throw new TypeError(NO_NAMES);
-      warnings.push(NO_NAMES);
-    }
+    if (IS_MINIFIED && classes.length && !isPlainObject(refusals)) throw new TypeError(NO_NAMES);
     const declared =
       typeof migrations === 'string'
         ? { directory: resolve(directoryOfCaller(new.target), migrations) }
         : { migrations: listMigrations(migrations) };
     this.name = name;
-    this.#program = new Program({ ...declared, warnings, edition }, classes, times);
+    this.#program = new Program(declared, classes, options);
     programs.set(this, this.#program);
   }
 
@@ -148,18 +139,11 @@ class App {
 }
 
 /** @param {import('../outrigger.js').AppOptions} options */
-function timesOf({ edition, times }) {
+function checkEdition({ edition, times }) {
   if (![undefined, 'sqlite', 'rfc3339'].includes(times))
-    throw new TypeError(`times must be 'sqlite' or 'rfc3339', not ${String(times)}`);
-  if (edition === undefined) return times;
-  if (edition !== EDITION)
+    throw new TypeError(`times cannot be ${inspect(times)}: remove this option`);
+  if (edition !== undefined && edition !== EDITION)
     throw new TypeError(`edition must be the number ${EDITION}, not ${inspect(edition)}`);
-  if (times === 'rfc3339') {
-    throw new TypeError(
-      `the edition ${EDITION} writes times as SQLite does: remove times: 'rfc3339', and convert stored times as docs/reference/editions.md shows`,
-    );
-  }
-  return 'sqlite';
 }
 
 /** @param {string} kind @param {string} name @param {unknown} run */

@@ -39,7 +39,6 @@ function checkKnown({ name, constructor: kind }, data = {}) {
  * @param {Error} refusal @param {import('./program.js').Program} program
  */
 function writeAttributes(refusal, program) {
-  if (!program.hasNewRules) return '';
   const owner = `the refusal ${refusal.constructor.name}`;
   const members = Object.entries(refusal).flatMap(([key, value]) => {
     if (OF_EACH_ERROR.includes(key) || value === undefined) return [];

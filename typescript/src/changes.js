@@ -6,7 +6,6 @@ const MAX_FRAMES = 100;
 
 class Changes {
   #journal;
-  #program;
   /** The first answer for each name. @type {Map<string, boolean>} */
   #first = new Map();
   /** For each name that a later round of a loop can turn true: the earliest place that has asked. @type {Map<string, number[]>} */
@@ -14,10 +13,9 @@ class Changes {
   /** For each name that has turned true: how many waits had been passed. @type {Map<string, number>} */
   #turned = new Map();
 
-  /** @param {import('./replay.js').Journal} journal @param {import('./program.js').Program} program */
-  constructor(journal, program) {
+  /** @param {import('./replay.js').Journal} journal */
+  constructor(journal) {
     this.#journal = journal;
-    this.#program = program;
   }
 
   /** @param {string} name @param {number} passed */
@@ -27,9 +25,8 @@ class Changes {
     const isDue = hasTurned ? passed >= changedAt[name] : passed === waits.length;
     if (!this.#first.has(name)) {
       const isNew = changes.includes(name) || isDue;
-      const canTurn = hasTurned || (this.#program.edition && this.#program.hasNewRules);
       this.#first.set(name, isNew);
-      if (!isNew && canTurn) this.#places.set(name, placeOfCall());
+      if (!isNew) this.#places.set(name, placeOfCall());
     } else if (this.#places.has(name)) {
       // Only a new round comes back to the earliest place. So all places of one round get the same answer.
       const place = placeOfCall();

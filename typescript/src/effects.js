@@ -2,6 +2,7 @@
 
 const { QueryFailed, Refused, Unavailable, messageOf, toReason } = require('./errors.js');
 const { typeOf } = require('./json.js');
+const { OLD_ERRORS } = require('./levels.js');
 const { Stop } = require('./stops.js');
 const { tracebackOf } = require('./tracebacks.js');
 const { toMs } = require('./values.js');
@@ -9,7 +10,7 @@ const { toMs } = require('./values.js');
 /**
  * @typedef {import('./program.js').Program} Program
  * @typedef {{ effect: { id: string, name: string, time_ms: number, data: object }, attempt: number,
- *   timeout_ms?: number, level?: number, stop_file?: string }} Request
+ *   timeout_ms?: number, without_edition?: boolean, stop_file?: string }} Request
  * @typedef {(error: unknown) => string} Report gets each exception, and returns its text
  */
 
@@ -39,11 +40,7 @@ function planOf(name, { tries, giveUpAfter, key }) {
  */
 function keyOf({ name, options, program }, { checked }) {
   if (!options.key) return undefined;
-  if (!program.hasNewRules) {
-    throw new Error(
-      `the key of ${name} needs level 13: upgrade all nodes, and release the level if you hold it`,
-    );
-  }
+  if (program.isOldEntry) throw new Error(OLD_ERRORS.key(name));
   const key = options.key(checked);
   if (typeof key !== 'string') {
     throw new TypeError(
@@ -129,8 +126,7 @@ async function attempt({ it, args, stop }, request, report) {
   try {
     result = await it.run(context, args);
   } catch (error) {
-    program.enter(request);
-    const errors = membersOf(error, program.hasNewRules ? MAX_NESTING : 0);
+    const errors = membersOf(error, MAX_NESTING);
     // With `Promise.any`, one way that can still succeed is enough.
     if (!errors.length || !errors.every(givesUp)) return failure(error, report(error));
     return { result: { refused: toReason(messageOf(errors[0])) } };
@@ -139,11 +135,10 @@ async function attempt({ it, args, stop }, request, report) {
   }
   program.enter(request); // Other requests have come meanwhile.
   try {
-    return { result: it.storeResult(result), warning: program.takeWarning() };
+    return { result: it.storeResult(result) };
   } catch (error) {
     // Another try would repeat the effect.
-    if (program.hasNewRules) return { ...failure(error, report(error)), kind: 'result' };
-    return { result: { refused: toReason(`done, but ${report(error)}`) } };
+    return { ...failure(error, report(error)), kind: 'result' };
   }
 }
 

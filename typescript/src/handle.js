@@ -87,8 +87,7 @@ class Handle {
         (problem, refusal) => refusal ?? new InvalidArguments(`${this.name}: ${problem}`),
       );
     if (this.kind !== 'query') return accept(args);
-    if (!this.options.args)
-      return (this.program.edition && fromTexts(args, this.argsSchema)) || args;
+    if (!this.options.args) return fromTexts(args, this.argsSchema) ?? args;
     try {
       return accept(args);
     } catch (error) {
@@ -167,7 +166,7 @@ class Handle {
   /** Returns the JSON to store. A replay does not call it for a stored step. @param {Args} args */
   storeArgs(args) {
     const { json, checked, loss } = args;
-    if (!this.program.hasNewRules) return json;
+    if (this.program.isOldEntry) return json;
     this.program.complain(loss);
     if (!this.options.args) return json;
     const [filled, isStable] = this.defaults.fill(
@@ -192,7 +191,6 @@ class Handle {
   storeResult(result) {
     const [sent, place] = [this.#checkResult(result) ?? null, `${this.name}: result`];
     const json = stringify(sent, place);
-    if (!this.program.hasNewRules) return json;
     let [arrived, problem] = [undefined, 'it adds other fields'];
     try {
       // The receiver makes this check, too, but then the result is stored, and its workflow fails.
@@ -241,7 +239,7 @@ class Handle {
   /** @param {string} option @param {unknown} value @param {Parameters<typeof validate>[2]} toError */
   #validate(option, value, toError) {
     const validator = this.options[option];
-    const checked = validate(validator, value, toError, this.program.hasNewRules);
+    const checked = validate(validator, value, toError, this.program.isOldEntry);
     // What a type guard or an assertion returns would take the place of the value.
     const isVerdict =
       checked === undefined || (typeof checked === 'boolean' && typeof value === 'object');

@@ -50,10 +50,9 @@ function named(record, name) {
  * Returns a statement that takes one value for each parameter, and these values.
  * @param {string} sql
  * @param {unknown[]} values
- * @param {boolean} [keepsIdentity] a parameter that stands twice stays one, so it is an amount in both places or in none
  * @returns {[string, unknown[]]}
  */
-function byPosition(sql, values, keepsIdentity) {
+function byPosition(sql, values) {
   if (!values.some(isCompound)) return [sql, values];
   const found = places(sql);
   const isNamed = values.length === 1 && isPlainObject(values[0]) && found.some((it) => it.name);
@@ -80,7 +79,8 @@ function byPosition(sql, values, keepsIdentity) {
         'pass each value by itself. For a list, write IN (?), or json(?) for JSON text',
       );
     }
-    const earlier = keepsIdentity && !items ? renumbered.get(number) : undefined;
+    // A parameter that stands twice stays one, so that it is an amount in both places or in none.
+    const earlier = items ? undefined : renumbered.get(number);
     const added = earlier ? [] : (items ?? [value]);
     count += added.length;
     if (!earlier && !items) renumbered.set(number, count);

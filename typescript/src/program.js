@@ -2,9 +2,9 @@
 
 const { isGeneratorObject } = require('./builtins.js').types;
 const { writeAttributes, writeForClient } = require('./attributes.js');
-const { LEVEL_OF_EDITION, NEEDS_LEVEL } = require('./edition.js');
 const { NotFound, Refused, messageOf, safeText, toReason } = require('./errors.js');
 const { parse } = require('./json.js');
+const { checkLevel, isOldEntry, runsOnce } = require('./levels.js');
 const { Replay } = require('./replay.js');
 const { surveyWorkflow } = require('./source.js');
 const { Reader, Transaction } = require('./tables.js');
@@ -15,18 +15,17 @@ const { jsonSchemaOf, rejectPromise } = require('./validators.js');
  * @typedef {import('./handle.js').Handle} Handle
  * @typedef {{ id?: number, kind: string, name: string, args: object, index: number, time_ms: number,
  *   level?: number, amounts?: boolean, caller?: string, work?: string, outcome?: { result?: string, error?: string },
- *   workflow?: any, proof?: Proof, lists?: boolean }} Run
+ *   workflow?: any, without_edition?: boolean, proof?: Proof, lists?: boolean }} Run
  * @typedef {{ messages?: { name: string, value: unknown }[] }} Proof
  */
 
 const SHORTAGES = ['EIO', 'EMFILE', 'ENFILE', 'ENOMEM', 'ENOSPC'];
 /** For errors with these codes, this machine is to blame, and not the code. */
 const TROUBLES = [...SHORTAGES, 'MODULE_NOT_FOUND', 'ERR_MODULE_NOT_FOUND'];
-const LEVEL_OF_RESULTS = 9;
-const MAX_WARNING_CHARACTERS = 300;
-
-/** Whether only this node runs it. @param {Run} run */
-const runsOnce = (run) => (run.level ?? 0) >= LEVEL_OF_RESULTS;
+const EDITION = 2027;
+const OLDER_TIMES =
+  "times: 'rfc3339' asks for a form of times that this package does not write. " +
+  `Replace it with edition: ${EDITION}, and convert the stored times, by the steps of docs/reference/editions.md`;
 
 /** Whether the node gets an exception as a refusal. @param {Run} run @param {unknown} error @returns {error is Refused} */
 function isRefusal({ kind, work }, error) {
@@ -42,32 +41,37 @@ class Program {
   functions = new Map();
   /** @type {Map<string, Handle>} */
   messages = new Map();
-  /** Whether the present request has the level of the edition. */
-  hasNewRules = true;
-  /** Whether the edition holds for the values of the present request. */
-  isStrict = false;
+  /** Whether the node is of release 0.1.22 or earlier. */
+  hasOlderNode = false;
+  /** Whether the present request applies an entry by the rules of release 0.1.12; see levels.js. */
+  isOldEntry = false;
+  /** False for an old entry, and for a workflow that began without the edition. Their values are converted, and not refused. */
+  isStrict = true;
   /** Whether the present request tells whether this version fits what is stored. */
   isProof = false;
-  /** For the next answer. @type {string | undefined} */
-  #warning;
+  #migrations;
+  #times;
 
   /**
-   * @param {{ edition?: number, warnings: string[] }} declared with the migrations, as fields of `hello`
+   * @param {object} migrations their field of `hello`
    * @param {readonly Function[]} refusals
-   * @param {import('./values.js').Times} times
+   * @param {import('../outrigger.js').AppOptions} options
    */
-  constructor(declared, refusals, times) {
-    this.declared = declared;
-    this.edition = declared.edition;
-    this.times = times;
+  constructor(migrations, refusals, { edition, times }) {
+    this.#migrations = migrations;
+    this.#times = times;
+    this.namesEdition = edition !== undefined;
     this.refusals = refusals;
   }
 
-  /** Follows the rules of a request's level. @param {{ level?: number, workflow?: any, without_edition?: boolean, proof?: Proof }} request */
-  enter({ level = 0, workflow, proof, without_edition: isOfOlderWorkflow }) {
-    this.hasNewRules = level >= LEVEL_OF_EDITION;
-    // A workflow keeps the rules with which it began.
-    this.isStrict = Boolean(this.edition && !isOfOlderWorkflow && (!workflow || workflow.edition));
+  /**
+   * Follows the rules of a request.
+   * @param {{ workflow?: any, without_edition?: boolean, proof?: Proof }} request
+   */
+  enter({ workflow, proof, without_edition: isOfOlderWorkflow }, isOld = false) {
+    this.isOldEntry = isOld;
+    // A workflow keeps the rules with which it began, because they make its steps and the ids of its effects.
+    this.isStrict = !isOld && !isOfOlderWorkflow && (!workflow || Boolean(workflow.edition));
     this.isProof = Boolean(proof);
   }
 
@@ -76,23 +80,30 @@ class Program {
     return this.isStrict || this.isProof;
   }
 
-  /** Refuses with the edition. A program without it may work today, so it gets a warning. @param {string} [problem] */
-  complain(problem) {
-    if (problem === undefined) return;
-    if (this.isStrict) throw new TypeError(problem);
-    this.#warning ??= toReason(problem.slice(0, MAX_WARNING_CHARACTERS));
+  /** Whether a `Date` becomes `2026-01-01 12:00:00.000000Z` in SQL. */
+  get writesOlderTimes() {
+    return this.isOldEntry && this.#times !== 'sqlite';
   }
 
-  takeWarning() {
-    const warning = this.#warning;
-    this.#warning = undefined;
-    return warning;
+  /** Refuses a value that would arrive changed. @param {string} [problem] */
+  complain(problem) {
+    if (problem !== undefined && this.isStrict) throw new TypeError(problem);
   }
 
   /** Returns the field `tables` of `hello`. */
   declare() {
     /** @type {Record<string, any>} */
-    const tables = { ...this.declared, ...this.#declareEffects(), ...this.#declareWorkflows() };
+    const tables = {
+      ...this.#migrations,
+      edition: EDITION,
+      // Tables that have run without the edition wait for a version that names it.
+      assumes_edition: !this.namesEdition || undefined,
+      lacks_models: true,
+      ...this.#declareEffects(),
+      ...this.#declareWorkflows(),
+    };
+    // It is no error, because a kept version with this option must still start.
+    if (this.#times === 'rfc3339') tables.flaws = [OLDER_TIMES, ...(tables.flaws ?? [])];
     for (const list of ['commands', 'queries', 'schedules', 'schemas'])
       tables[list] = Object.create(null);
     tables.functions = { timer: [], outcome: [], effect: [] };
@@ -132,15 +143,14 @@ class Program {
   }
 
   /**
-   * Holds the conversation of one request `run`. Returns the warning of its answer.
+   * Holds the conversation of one request `run`.
    * @param {Run} run
    * @param {import('./pipe.js').Pipe} pipe
    * @param {(error: unknown) => string} report gets each exception, and returns its text
    * @param {(refusal: Refused) => void} [notice] gets each refusal
    */
   run(run, pipe, report, notice) {
-    // A query has no level, because it writes nothing.
-    this.enter(run.kind === 'query' ? { level: LEVEL_OF_EDITION } : run);
+    this.enter(run, isOldEntry(run));
     let hasEnded = false;
     /** @param {string} members */
     const send = (members) => pipe.send(`{"id":${run.id ?? 0},${members}}`);
@@ -160,6 +170,7 @@ class Program {
     };
     let end;
     try {
+      checkLevel(run, this);
       const value =
         run.kind === 'workflow'
           ? new Replay(this.find(run.name, 'workflow'), run.workflow, notice).run(run.args)
@@ -190,10 +201,7 @@ class Program {
       }
     }
     hasEnded = true;
-    const warning = this.takeWarning();
-    if (warning) end += `,${membersOf({ warning })}`;
     send(isTimeless ? `${end},"timeless":true` : end);
-    return warning;
   }
 
   /** Throws unless a later step could receive this message whole. @param {string} workflow @param {{ name: string, value: unknown }} message */
@@ -214,7 +222,6 @@ class Program {
   /** Returns the JSON of the result. @param {Run} run @param {import('./tables.js').Ask} ask @param {() => void} noteTime */
   #call(run, ask, noteTime) {
     const { kind, name, work } = run;
-    if (this.edition && !this.hasNewRules) throw new Error(NEEDS_LEVEL);
     const it = this.find(name, kind);
     const isFromProgram = work || kind === 'step';
     const args = isFromProgram ? (it.effect ?? it).readArgs(run.args) : it.acceptArgs(run.args);
@@ -224,7 +231,7 @@ class Program {
         : new Transaction(ask, run, this);
     const result = it.run(tables, ...(it.effect ? [outcomeOf(run, it.effect), args] : [args]));
     const problem = `${name} has returned a promise: only an effect can be async`;
-    rejectPromise(result, problem, this.hasNewRules);
+    rejectPromise(result, problem, this.isOldEntry);
     if (isGeneratorObject(result)) throw new TypeError(`${name} must not use yield`);
     if (it.kind !== 'command' && it.kind !== 'query') return 'null';
     return kind === 'step' ? it.storeResult(result) : it.writeResult(result);
@@ -232,10 +239,11 @@ class Program {
 
   /**
    * Returns the answer to a request `inspect`: whether this version could begin waiting work.
-   * @param {{ kind: string, name: string, args: object, proof?: Proof }} request
+   * @param {{ kind: string, name: string, args: object, without_edition?: boolean, proof?: Proof }} request
    */
-  inspect({ kind, name, args, proof }) {
-    this.enter({ level: LEVEL_OF_EDITION, proof }); // It has no level, and writes nothing.
+  inspect(request) {
+    const { kind, name, args } = request;
+    this.enter(request);
     try {
       const it = this.find(name, kind);
       (it.effect ?? it).readArgs(args);
@@ -269,7 +277,11 @@ function outcomeOf({ work: id, outcome: { result, error } = {} }, effect) {
   if (!result) return { id, result: null, error: error || 'the effect has no result' };
   const stored = parse(result);
   effect.checkWhole('result', stored);
-  return { id, result: effect.program.edition ? effect.readResult(stored) : stored, error: null };
+  return {
+    id,
+    result: effect.program.isOldEntry ? stored : effect.readResult(stored),
+    error: null,
+  };
 }
 
 /**
@@ -284,4 +296,4 @@ function addSchema(schemas, name, schema) {
   return { $ref };
 }
 
-module.exports = { Program, SHORTAGES, codeOf, runsOnce };
+module.exports = { EDITION, Program, SHORTAGES, codeOf };

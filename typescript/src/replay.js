@@ -41,7 +41,7 @@ class Replay {
     this.#workflow = workflow;
     this.#journal = journal;
     this.#notice = notice;
-    this.#changes = new Changes(journal, workflow.program);
+    this.#changes = new Changes(journal);
   }
 
   get nowMs() {
@@ -54,7 +54,7 @@ class Replay {
   }
 
   endCompensation() {
-    this.#hasEndedCompensation = this.#workflow.program.hasNewRules;
+    this.#hasEndedCompensation = true;
   }
 
   /** @param {Yieldable} step must be part of the next wait */
@@ -119,12 +119,8 @@ class Replay {
 
   /** Checks what the function has yielded. @param {unknown} yielded @returns {Step | Group | Again} */
   #take(yielded) {
-    const { name, program } = this.#workflow;
-    rejectPromise(
-      yielded,
-      `${name} has yielded a promise: do that work in an effect`,
-      program.hasNewRules,
-    );
+    const { name } = this.#workflow;
+    rejectPromise(yielded, `${name} has yielded a promise: do that work in an effect`);
     if (this.#mistake) throw this.#mistake;
     if (isGeneratorObject(yielded))
       throw new TypeError(`${name} has yielded a generator: write yield* in place of yield`);
@@ -183,11 +179,7 @@ class Replay {
   /** @param {unknown} result */
   #return(result) {
     const it = this.#workflow;
-    rejectPromise(
-      result,
-      `${it.name} has returned a promise: do that work in an effect`,
-      it.program.hasNewRules,
-    );
+    rejectPromise(result, `${it.name} has returned a promise: do that work in an effect`);
     this.#checkNothingIsLeft();
     if (isGeneratorObject(result))
       throw new TypeError(`${it.name} has returned a generator: write return yield*`);

@@ -5,7 +5,6 @@ const { crypto, fs } = require('./builtins.js');
 const { tmpdir } = require('./builtins.js').os;
 const { join, resolve } = require('./builtins.js').path;
 const { programOf } = require('./app.js');
-const { LEVEL_OF_EDITION } = require('./edition.js');
 const { REFUSALS, refusal, safeText } = require('./errors.js');
 const { findExecutable } = require('./executable.js');
 const { Handle } = require('./handle.js');
@@ -62,13 +61,13 @@ class Sandbox {
 
   /** @param {string} sql @param {unknown[]} values */
   sql(sql, ...values) {
-    const query = `outrigger.sql ${statement(sql, values, this.#program)}`;
+    const query = `outrigger.sql ${statement(sql, values)}`;
     return JSON.parse(this.#order({ query })).rows.map(fromSql);
   }
 
   /** @param {string} sql @param {unknown[]} values @returns {number} */
   execute(sql, ...values) {
-    const request = JSON.parse(statement(sql, values, this.#program));
+    const request = JSON.parse(statement(sql, values));
     const reply = JSON.parse(this.#order({ execute: [request.sql, request.values] }));
     return checkReply(reply).changes;
   }
@@ -100,12 +99,11 @@ class Sandbox {
     checkOptions('finish', end, ['result', 'error']);
     const { id, name, ...terms } = this.#last.effects.find(({ id }) => id === effect?.id) ?? {};
     if (!id) throw new TypeError('this effect does not wait: take one from effects()');
-    this.#program.enter({ ...terms, level: LEVEL_OF_EDITION });
+    this.#program.enter(terms);
     const result =
       end.error === undefined
         ? this.#program.find(name, 'effect').storeResult(end.result)
         : undefined;
-    warn(this.#program.takeWarning());
     if (Buffer.byteLength(result ?? '') > MAX_VALUE_BYTES) {
       throw new RangeError(
         `the result of ${name} has more than ${MAX_VALUE_BYTES >> 10} KiB: store it outside, and return its address`,
@@ -155,7 +153,7 @@ class Sandbox {
     pipe.send(stringify(order, 'the order for the sandbox'));
     let message = parse(pipe.receive());
     for (; !message.done; message = parse(pipe.receive()))
-      warn(program.run(message, pipe, report, notice));
+      program.run(message, pipe, report, notice);
 
     const { done } = message;
     // Only the node can say which workflow stops an upgrade.
@@ -172,11 +170,6 @@ class Sandbox {
       throw refusal(done.refused.replace(ADVICE_FOR_OPERATORS, ADVICE_FOR_TESTS), program.refusals);
     return done.value;
   }
-}
-
-/** A node would log it. @param {string | undefined} warning */
-function warn(warning) {
-  if (warning) process.emitWarning(warning);
 }
 
 /** A cluster refuses a version with a flaw, too. @param {import('./program.js').Program} program */

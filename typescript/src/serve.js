@@ -6,9 +6,14 @@ const { begin, perform } = require('./effects.js');
 const { safeText } = require('./errors.js');
 const { describeFiles } = require('./files.js');
 const { parse } = require('./json.js');
+const { runsOnce } = require('./levels.js');
 const { Pipe } = require('./pipe.js');
-const { SHORTAGES, codeOf, runsOnce } = require('./program.js');
+const { EDITION, SHORTAGES, codeOf } = require('./program.js');
 const { Tracebacks, logStray } = require('./tracebacks.js');
+
+const OLDER_NODE =
+  'this package is newer than the node, which would change the rules of its tables without a check. ' +
+  `Give the App edition: ${EDITION} by the steps of docs/reference/editions.md, or upgrade the node to 0.2.0 or later`;
 
 /** @param {string} name @param {import('./program.js').Program} program */
 function serve(name, program) {
@@ -36,6 +41,8 @@ function serve(name, program) {
     if (request.op === 'inspect') return program.inspect(request);
     if (request.op !== 'hello')
       return { error: 'a program with tables needs Outrigger 0.1.5 or later' };
+    program.hasOlderNode = request.edition === undefined;
+    if (program.hasOlderNode && !program.namesEdition) return { error: OLDER_NODE };
     program.cluster = request.cluster;
     return { name, can: ['tables', 'inspect'], tables: program.declare(), ...describeFiles() };
   }

@@ -208,7 +208,7 @@ class Reader {
         validator,
         Object.fromEntries(row.map((it, at) => [columns[at], it])),
         (problem) => new TypeError(`a row of "${sql.slice(0, 60)}" is invalid: ${problem}`),
-        this.#program.hasNewRules,
+        this.#program.isOldEntry,
       );
     /** @param {any[]} row */
     const toObject = (row) => withDeclaredAmounts(fromSql(row), amounts, checked);
@@ -267,7 +267,7 @@ class Transaction extends Reader {
       rejectPromise(
         result,
         'the function of a savepoint must not be async',
-        this.#program.hasNewRules,
+        this.#program.isOldEntry,
       );
     } catch (error) {
       try {

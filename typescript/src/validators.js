@@ -16,10 +16,10 @@ const isValidator = (it) =>
  * @param {any} validator without one, each value is valid
  * @param {unknown} value
  * @param {(problem: string, refusal?: Refused) => Error} toError `refusal`: if a function threw one
- * @param {boolean} hasNewRules
+ * @param {boolean} isOldEntry
  * @returns {any}
  */
-function validate(validator, value, toError, hasNewRules) {
+function validate(validator, value, toError, isOldEntry) {
   if (validator === undefined) return value;
   let found;
   try {
@@ -34,10 +34,10 @@ function validate(validator, value, toError, hasNewRules) {
     );
   }
   for (const it of [found, found.value])
-    rejectPromise(it, 'a validator must not be async', hasNewRules);
+    rejectPromise(it, 'a validator must not be async', isOldEntry);
   if (!found.issues) return found.value;
-  const widened = hasNewRules ? withBigints(value, found.issues) : undefined;
-  if (widened !== undefined) return validate(validator, widened, toError, hasNewRules);
+  const widened = isOldEntry ? undefined : withBigints(value, found.issues);
+  if (widened !== undefined) return validate(validator, widened, toError, isOldEntry);
   throw toError(found.issues.map(describeIssue).join('; '));
 }
 
@@ -71,13 +71,13 @@ function describeIssue(issue) {
 /** Such as the query of a builder, which runs only when it is awaited. @param {any} it */
 const isThenable = (it) => typeof it?.then === 'function' && !isPromise(it);
 
-/** @param {unknown} value @param {string} problem @param {boolean} hasNewRules */
-function rejectPromise(value, problem, hasNewRules) {
+/** @param {unknown} value @param {string} problem */
+function rejectPromise(value, problem, isOldEntry = false) {
   if (isPromise(value)) {
     value.catch(logStray); // In a test, its error would otherwise end the process later.
     throw new TypeError(problem);
   }
-  if (hasNewRules && (Array.isArray(value) ? value.some(isThenable) : isThenable(value))) {
+  if (!isOldEntry && (Array.isArray(value) ? value.some(isThenable) : isThenable(value))) {
     throw new TypeError(
       `${problem}. An object with then() counts as a promise: run such a query at once, as with its run() or all()`,
     );

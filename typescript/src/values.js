@@ -10,27 +10,25 @@ const UNITS_MS = { ms: 1, seconds: 1000, minutes: 60_000, hours: 3_600_000, days
 
 const TIME = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)?)?$/;
 
-/** @typedef {import('../outrigger.js').AppOptions['times']} Times */
-
 /**
  * Returns the JSON of a request for SQL.
  * @param {unknown} sql @param {unknown[]} values
- * @param {{ times: Times, edition?: number }} program
+ * @param {{ writesOlderTimes?: boolean }} [program]
  * @param {boolean} [takesAmounts] whether the caller converts the columns that the answer lists as `amounts`
  */
-function statement(sql, values, { times, edition }, takesAmounts) {
+function statement(sql, values, { writesOlderTimes = false } = {}, takesAmounts = false) {
   if (typeof sql !== 'string') throw new TypeError(`a statement is a string, not ${typeOf(sql)}`);
   const place = `of "${sql.slice(0, 60)}"`;
-  const [text, flat] = byPosition(checkText(sql, 'the statement'), values, Boolean(edition));
+  const [text, flat] = byPosition(checkText(sql, 'the statement'), values);
   return JSON.stringify({
     sql: text,
-    values: flat.map((it, at) => toSql(it, `value ${at + 1} ${place}`, times)),
+    values: flat.map((it, at) => toSql(it, `value ${at + 1} ${place}`, writesOlderTimes)),
     amounts: takesAmounts || undefined,
   });
 }
 
-/** @param {unknown} value @param {string} place for errors @param {Times} times */
-function toSql(value, place, times) {
+/** @param {unknown} value @param {string} place for errors @param {boolean} writesOlderTimes */
+function toSql(value, place, writesOlderTimes) {
   if (value === null || typeof value === 'boolean' || Number.isSafeInteger(value)) return value;
   if (typeof value === 'string') return checkText(value, place);
   if (typeof value === 'number') return { float: `${value}` };
@@ -42,7 +40,7 @@ function toSql(value, place, times) {
       throw new InvalidValue(`${place} is no Date in the years 0 to 9999`);
     // As the Python package writes it.
     const text = value.toISOString().replace('T', ' ');
-    return times === 'sqlite' ? text.replace(/(\.000)?Z$/, '') : text.replace('Z', '000Z');
+    return writesOlderTimes ? text.replace('Z', '000Z') : text.replace(/(\.000)?Z$/, '');
   }
   if (Array.isArray(value) || isPlainObject(value)) return stringify(value, place);
   if (isSet(value)) return stringify([...value], place);

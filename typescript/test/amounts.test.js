@@ -19,7 +19,7 @@ class Declined extends WithStatus {
 }
 
 function inCommand(t, work) {
-  const options = { migrations: { 1: TABLES }, refusals: [Declined], edition: 2027 };
+  const options = { migrations: { 1: TABLES }, refusals: [Declined] };
   const app = new App('amounts', options);
   const run = app.command('run', work);
   const box = new Sandbox(app);

@@ -35,7 +35,7 @@ function runner(t) {
 }
 
 test('sandbox prepares rows and tables by the rules of commands', (t) => {
-  const app = newApp({ edition: 2027 });
+  const app = newApp();
   const values = app.query('values', (db) => db.sql('SELECT v FROM t ORDER BY v'));
   const box = open(t, app);
 
@@ -50,7 +50,7 @@ test('sandbox prepares rows and tables by the rules of commands', (t) => {
 });
 
 test('sandbox advises its own method for a statement that writes, and no flag', (t) => {
-  const box = open(t, newApp({ edition: 2027 }));
+  const box = open(t, newApp());
   for (const statement of ['INSERT INTO t VALUES (1)', 'DELETE FROM t RETURNING v']) {
     assert.throws(() => box.sql(statement), {
       message: /this statement writes\. To prepare rows, call execute\(\) of the sandbox$/,
@@ -272,7 +272,7 @@ test('inspect says whether waiting work could begin, and begins none', async (t)
     ['outcome', 'mailed', {}, 'the arguments of mail are invalid: no address'],
   ];
   const requests = [
-    { op: 'hello' },
+    { op: 'hello', edition: 2027 },
     ...asked.map(([kind, name, args]) => ({ op: 'inspect', kind, name, args })),
   ];
   project.write({
@@ -288,7 +288,6 @@ test('inspect says whether waiting work could begin, and begins none', async (t)
     .split('\n')
     .map(JSON.parse);
   assert.deepEqual(hello.can, ['tables', 'inspect']);
-  assert.match(hello.tables.warnings[0], /edition: 2027/);
   assert.deepEqual(
     answers.map((it) => it.error),
     asked.map((it) => it[3]),
@@ -310,9 +309,8 @@ test('mistake in the use of the package says what to do', (t) => {
     [() => newApp({ refusals: [Error] }), /must extend Refused/],
     [() => newApp({ refusals: { 'a b': InvalidValue } }), /a name of letters/],
     [() => newApp({ refusals: { A: InvalidValue, B: InvalidValue } }), /refusals twice/],
-    [() => newApp({ times: 'iso' }), /times must be 'sqlite' or 'rfc3339', not iso/],
+    [() => newApp({ times: 'iso' }), /times cannot be 'iso': remove this option/],
     [() => newApp({ edition: '2027' }), /edition must be the number 2027, not '2027'/],
-    [() => newApp({ edition: 2027, times: 'rfc3339' }), /remove times: 'rfc3339'/],
     [() => toDate(null), /toDate needs a text .* not null/],
     [() => toDate('2026-13-01 00:00:00'), /not "2026-13-01 00:00:00"/],
     [

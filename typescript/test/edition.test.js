@@ -1,165 +1,128 @@
-// The edition, and the rules of workflows that have come with its level.
+// What earlier releases have stored, and nodes of release 0.1.22. It talks to the package as a node does.
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { App, GivenUp, Sandbox } = require('outrigger');
+const { App, Sandbox } = require('outrigger');
+const { Project } = require('./project.js');
+const z = require('./schemas.js');
 
-const newApp = (options = { edition: 2027 }) =>
-  new App('test', { migrations: { 1: 'CREATE TABLE t (v)' }, ...options });
+const HELLO = { op: 'hello', edition: 2027 };
+const OLDER_HELLO = { op: 'hello' };
+const newApp = (options) => new App('test', { migrations: {}, ...options });
 
-function open(t, app) {
-  const box = new Sandbox(app);
-  t.after(() => box.close());
-  return box;
+/** Returns the lines of the program for one run. */
+function run({ program, kind, name }, request) {
+  const lines = [];
+  const pipe = { send: (it) => lines.push(JSON.parse(it)), receive: () => '{"rows": []}' };
+  program.run({ kind, name, args: {}, time_ms: 0, level: 14, ...request }, pipe, String);
+  return lines;
 }
 
-/** Returns an app whose workflow `w` gets the app's functions in place of its arguments. */
-function version(body, options) {
-  const app = newApp(options);
-  const add = app.timer('add', (tx, { v }) => tx.sql('INSERT INTO t VALUES (?)', v));
-  const mail = app.effect('mail', () => {});
-  const main = app.workflow('main', function* (flow) {
-    return yield* body(flow, { add, mail });
+/** Returns the answers of a process whose App has these options. */
+async function converse(t, options, requests) {
+  const project = new Project(t);
+  project.install('.');
+  project.write({
+    requests: requests.map((it, id) => `${JSON.stringify({ id, ...it })}\n`).join(''),
+    'main.js': `const app = new (require('outrigger').App)('test', ${JSON.stringify({ migrations: {}, ...options })});
+      app.command('seven', () => 7);
+      app.run();`,
   });
-  return {
-    app,
-    start: app.command('start', (tx) => tx.start(main, {}, { id: 'w' })),
-    cancel: app.command('cancel', (tx) => tx.cancelWorkflow('w')),
-    status: app.query('status', (db) => db.workflow('w')),
-  };
+  const lines = (await project.sh('node main.js <requests')).trim().split('\n');
+  return lines.map((it) => JSON.parse(it)).sort((a, b) => a.id - b.id);
 }
 
-test('edition is declared, has the times of SQLite, and writes nothing below its level', (t) => {
+test('hello has the edition, and says whether the App has only assumed it', async (t) => {
+  for (const [options, request, assumes] of [
+    [{}, HELLO, true],
+    [{ times: 'sqlite' }, HELLO, true],
+    [{ edition: 2027 }, HELLO, undefined],
+    [{ edition: 2027 }, OLDER_HELLO, undefined],
+  ]) {
+    const [{ tables }] = await converse(t, options, [request]);
+    assert.deepEqual(
+      [tables.edition, tables.assumes_edition, tables.lacks_models, tables.flaws],
+      [2027, assumes, true, undefined],
+    );
+  }
+});
+
+test('App that does not name the edition refuses to start under an older node', async (t) => {
+  const [{ error, tables }] = await converse(t, {}, [OLDER_HELLO]);
+  assert.match(error, /edition: 2027 by the steps of .*editions\.md, or upgrade the node/);
+  assert.equal(tables, undefined);
+});
+
+test('older node gets no run at a level whose rules the package lacks', async (t) => {
+  const runs = [9, 13, 14].map((level) => ({ op: 'run', kind: 'command', name: 'seven', level }));
+  const [, first, last, present] = await converse(t, { edition: 2027 }, [OLDER_HELLO, ...runs]);
+  assert.match(first.error, /needs level 14, but the cluster has level 9: upgrade all nodes/);
+  assert.match(last.error, /has level 13/);
+  assert.equal(present.value, 7);
+});
+
+test('version that asks for the older times starts, but has a flaw', async (t) => {
+  const [{ tables }] = await converse(t, { times: 'rfc3339' }, [HELLO]);
+  assert.match(tables.flaws[0], /Replace it with edition: 2027, and convert the stored times/);
+  assert.throws(() => new Sandbox(newApp({ times: 'rfc3339' })), { message: tables.flaws[0] });
+});
+
+test('only an old entry writes a time in the older form', () => {
+  const written = (options, level) => {
+    const stamp = newApp(options).command('stamp', (tx) => tx.sql('SELECT ?', tx.now));
+    const [{ ask, error }] = run(stamp, { level });
+    return error ?? ask.values[0];
+  };
+  for (const options of [{}, { times: 'rfc3339' }]) {
+    for (const level of [undefined, 8])
+      assert.equal(written(options, level), '1970-01-01 00:00:00.000000Z');
+    assert.equal(written(options, 14), '1970-01-01 00:00:00');
+  }
+  assert.equal(written({ times: 'sqlite' }, 8), '1970-01-01 00:00:00');
+  assert.match(written({ edition: 2027 }, 8), /needs level 13/, 'it has failed then, too');
+});
+
+test('old entry gets the values and the errors that it got then', () => {
   const app = newApp();
-  const now = app.command('now', (tx) => tx.sql('SELECT ?', tx.now)[0][0]);
-  const { edition, warnings } = now.program.declare();
-  assert.deepEqual([edition, warnings], [2027, []]);
-  assert.equal(open(t, app).call(now), '2026-01-01 00:00:00');
-  for (const level of [undefined, 12]) {
-    let end;
-    const pipe = { send: (line) => (end = JSON.parse(line)) };
-    now.program.run({ kind: 'command', name: 'now', args: {}, level }, pipe, String);
-    assert.match(end.error, /the edition 2027 needs level 13: upgrade all nodes/);
+  const take = app.command('take', { args: z.object({ n: z.bigint }) }, () => 7);
+  const bill = app.effect('bill', { key: () => 'a', result: z.object({ n: z.bigint }) }, () => {});
+  const pay = app.command('pay', (tx) => tx.effect(bill));
+  let result;
+  app.outcome('billed', bill, (_tx, outcome) => (result = outcome.result));
+  const billed = { program: bill.program, kind: 'outcome', name: 'billed' };
+
+  assert.equal(run(take, { args: { n: 5 } })[0].value, 7);
+  assert.equal(run(take, { args: { n: 5 }, level: 8 })[0].kind, 'InvalidArguments');
+  assert.match(run(pay, { level: 8 })[0].error, /the key of bill needs level 13/);
+  for (const [level, n] of [
+    [14, 5n],
+    [8, 5],
+  ]) {
+    run(billed, { work: '1-0', outcome: { result: '{"n": 5}' }, level });
+    assert.deepEqual(result, { n });
   }
 });
 
-test('waiting workflow keeps the rules for values with which it began', (t) => {
-  function* body(flow, { add }) {
-    yield* flow.sleep(1);
+test('workflow that began without the edition keeps its rules for values', () => {
+  const app = newApp({ edition: 2027 });
+  const bill = app.effect('bill', { args: z.object({ order: z.number }) }, () => {});
+  const add = app.timer('add', () => {});
+  const plan = app.command('plan', (tx) => tx.after(1, add, { v: 5n }));
+  const main = app.workflow('main', function* (flow) {
+    yield* flow.effect(bill, { order: 7, note: 'unread' });
     yield* flow.call(add, { v: 5n });
-  }
-  const warnings = t.mock.method(process, 'emitWarning', () => {}).mock;
-  const old = version(body, { times: 'sqlite' });
-  const box = open(t, old.app);
-  box.call(old.start);
-  box.upgrade(version(body).app);
-  box.advance(1);
-  assert.deepEqual([box.workflow('w').state, warnings.callCount()], ['done', 1]);
-  box.advance({ days: 8 });
-  box.call(old.start);
-  assert.throws(() => box.advance(1), /is a small bigint/);
-});
-
-function cancelMailing(t, endsCompensation) {
-  const it = version(function* (flow, { mail }) {
-    for (const to of [1, 2, 3]) {
-      try {
-        yield* flow.effect(mail, { to });
-      } catch (error) {
-        if (!(error instanceof GivenUp)) throw error;
-        if (endsCompensation) flow.endCompensation();
-      }
-    }
   });
-  const box = open(t, it.app);
-  box.call(it.start);
-  box.finish(box.effects()[0], { error: 'no such address' });
-  box.call(it.cancel);
-  while (box.effects().length) box.finish(box.effects()[0]);
-  assert.deepEqual(box.query(it.status), box.workflow('w'));
-  return box.workflow('w');
-}
+  const wake = (edition, waits) =>
+    run(main, { workflow: { id: 'w', started_ms: 1, waits, edition } })[0];
 
-test('cancellation reaches the steps after the end of a compensation', (t) => {
-  const { state, ...rest } = cancelMailing(t, true);
-  assert.deepEqual([state, 'cancelledTooLate' in rest], ['cancelled', false]);
-});
+  // The id of an effect is made of these arguments.
+  const [older, newer] = [undefined, 2027].map((it) => wake(it, []).value.wait.steps);
+  assert.deepEqual([older[0].args, newer[0].args], [{ order: 7, note: 'unread' }, { order: 7 }]);
 
-test('workflow that has never got its cancellation says so', (t) => {
-  assert.deepEqual(cancelMailing(t, false), {
-    id: 'w',
-    name: 'main',
-    state: 'done',
-    result: null,
-    error: null,
-    cancelledTooLate: true,
+  assert.deepEqual(wake(undefined, [{ ended_ms: 2, steps: older }]).value.wait.steps[0].args, {
+    v: 5,
   });
-});
-
-test('refusal after the end of a compensation begins a new compensation', (t) => {
-  const it = version(function* (flow, { mail }) {
-    flow.endCompensation();
-    try {
-      yield* flow.effect(mail, { to: 'charge' });
-    } finally {
-      yield* flow.effect(mail, { to: 'refund' });
-    }
-  });
-  const box = open(t, it.app);
-  box.call(it.start);
-  box.finish(box.effects()[0], { error: 'no' });
-  box.call(it.cancel);
-  assert.deepEqual(box.effects()[0].args, { to: 'refund' });
-});
-
-/** Returns the rows of a loop that is upgraded in its second round. Each round asks at two places. */
-function upgradeLoop(t, options, ...later) {
-  const loop = (changed, itsOptions) => {
-    function* round(flow, { add }, number) {
-      if (changed(flow)) yield* flow.call(add, { v: `begin ${number}` });
-      yield* flow.sleep(1000);
-      if (changed(flow)) yield* flow.call(add, { v: `end ${number}` });
-    }
-    return version(function* (flow, functions) {
-      for (const number of [1, 2, 3, 4]) yield* round(flow, functions, number);
-    }, itsOptions);
-  };
-  const old = loop(() => false, options);
-  const box = open(t, old.app);
-  box.call(old.start);
-  box.advance(1000);
-  for (const it of [options, ...later]) {
-    box.upgrade(loop((flow) => flow.changed('notes'), it).app);
-    box.advance(1000);
-  }
-  box.advance(2000);
-  assert.equal(box.workflow('w').state, 'done');
-  return box.sql('SELECT v FROM t ORDER BY rowid').flat();
-}
-
-test('loop that has begun takes the new path from its next round on', (t) => {
-  const expected = ['begin 3', 'end 3', 'begin 4', 'end 4'];
-  assert.deepEqual(upgradeLoop(t, { edition: 2027 }), expected);
-  assert.deepEqual(upgradeLoop(t, { edition: 2027 }, { times: 'sqlite' }), expected);
-  assert.deepEqual(upgradeLoop(t, { times: 'sqlite' }), []);
-});
-
-test('place of changed is the same after a result and after a refusal', (t) => {
-  const loop = (changed) => {
-    function* rounds(flow, { add, mail }) {
-      for (const v of [1, 2]) {
-        if (changed(flow)) yield* flow.call(add, { v });
-        try {
-          yield* flow.effect(mail);
-        } catch {}
-      }
-    }
-    return version(rounds);
-  };
-  const old = loop(() => false);
-  const box = open(t, old.app);
-  box.call(old.start);
-  box.upgrade(loop((flow) => flow.changed('notes')).app);
-  box.finish(box.effects()[0], { error: 'no' });
-  assert.deepEqual(box.sql('SELECT v FROM t'), [[2]]);
+  assert.match(wake(2027, [{ ended_ms: 2, steps: newer }]).error, /is a small bigint/);
+  assert.deepEqual(run(plan, { kind: 'step', without_edition: true })[0].ask.args, { v: 5 });
+  assert.match(run(plan, { kind: 'step' })[0].error, /is a small bigint/);
 });

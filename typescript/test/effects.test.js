@@ -60,7 +60,7 @@ function start(t) {
 
 test('only effects with a pace are listed, and the others run as before', OPTIONS, async (t) => {
   const { send, answer } = start(t);
-  send({ op: 'hello' });
+  send({ op: 'hello', edition: 2027 });
   const { effects } = (await answer()).tables;
   assert.deepEqual(
     [effects.wait, effects.release, effects.obey, effects.alone],
@@ -122,7 +122,7 @@ const request = (op, name, more) => ({
   op,
   effect: { id: '1', name, time_ms: 0, data: {} },
   attempt: 1,
-  level: 13,
+  level: 14,
   ...more,
 });
 
@@ -149,8 +149,6 @@ test('result that cannot be stored does not give the effect up', OPTIONS, async 
   const { error, kind, result } = await answer();
   assert.deepEqual([kind, result], ['result', undefined]);
   assert.match(error, /JSON has no Date/);
-  send(request('perform', 'date', { level: 12 }));
-  assert.match((await answer()).result.refused, /^done, but/);
 });
 
 test('AggregateError gives the effect up only if all are refusals', OPTIONS, async (t) => {
@@ -159,8 +157,6 @@ test('AggregateError gives the effect up only if all are refusals', OPTIONS, asy
   assert.match((await answer()).error, /AggregateError/);
   send(request('perform', 'none'));
   assert.deepEqual(await answer(), { result: { refused: 'no' } });
-  send(request('perform', 'none', { level: 12 }));
-  assert.match((await answer()).error, /AggregateError/);
 });
 
 test('forgotten promise does not end the process of one effect', OPTIONS, async (t) => {

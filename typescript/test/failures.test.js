@@ -22,7 +22,7 @@ test('program blames its machine only where a command runs once', () => {
     return end.kind;
   };
   assert.deepEqual(
-    [kindOf(9, 'nowhere'), kindOf(9, 7), kindOf(8, 'nowhere')],
+    [kindOf(14, 'nowhere'), kindOf(14, 7), kindOf(8, 'nowhere')],
     ['machine', undefined, undefined],
   );
 });
@@ -90,7 +90,7 @@ test('what outlives its function is logged, and reaches no other function', asyn
   child.stderr.on('data', (it) => (log += it));
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   async function run(kind, name) {
-    const request = { op: 'run', kind, name, args: {}, level: 13, workflow: { waits: [] } };
+    const request = { op: 'run', kind, name, args: {}, level: 14, workflow: { waits: [] } };
     child.stdin.write(`${JSON.stringify(request)}\n`);
     return JSON.parse((await lines.next()).value);
   }
@@ -165,7 +165,7 @@ for (const [name, thrown] of Object.entries({
         ['effect', 'unfit'].map((name) => ({ op, effect: effect(name) })),
       ),
       { op: 'inspect', kind: 'effect', name: 'unfit' },
-    ].map((request, id) => ({ ...request, id, level: 13, args: {}, workflow: { waits: [] } }));
+    ].map((request, id) => ({ ...request, id, level: 14, args: {}, workflow: { waits: [] } }));
     project.write({
       requests: requests.map((request) => `${JSON.stringify(request)}\n`).join(''),
       'main.js': `const { App, Refused } = require('outrigger');

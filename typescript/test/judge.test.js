@@ -210,61 +210,46 @@ function* coveringTrips() {
   }
 }
 
-function* drawnTrips(edition) {
-  const draws = new Draws(`${SEED}/${edition}`);
+function* drawnTrips() {
+  const draws = new Draws(SEED);
   for (let done = 0; done < DRAWN_INPUTS; done++) {
     const way = draws.pick(Object.keys(WAYS));
     yield { way, input: draws.input(takesValidator(way)) };
   }
 }
 
-const totals = { equal: 0, refused: 0, warned: 0, different: 0 };
+const counts = { equal: 0, refused: 0, different: 0 };
 
 // The record of the long stages collects this line.
 after(() => {
-  const counted = Object.entries(totals).filter(([, count]) => count);
+  const counted = Object.entries(counts).filter(([, count]) => count);
   const listed = counted.map(([verdict, count]) => `${count} ${verdict}`).join(', ');
   console.log(`counted: typescript ${listed}`);
 });
 
-/** Without the edition, the package only warns of what it must not refuse. */
-function judge(t, options) {
-  const trips = [...coveringTrips(), ...drawnTrips(options.edition)];
-  const warnings = t.mock.method(process, 'emitWarning', () => {}).mock;
-  const counts = { equal: 0, refused: 0, warned: 0, different: 0 };
+/** Each failure of the long form says how to repeat it. */
+const repetition = DRAWN_INPUTS ? ` (JUDGE_SEED=${SEED} JUDGE_INPUTS=${DRAWN_INPUTS})` : '';
+
+test(`value arrives equal, or is refused where it is sent${repetition}`, () => {
+  const trips = [...coveringTrips(), ...drawnTrips()];
   const examples = [];
   for (let done = 0; done < trips.length; done += INPUTS_OF_AN_APP) {
     const migrations = { 1: 'CREATE TABLE t (v)' };
-    const app = new App('judge', { migrations, refusals: { Declined }, ...options });
+    const app = new App('judge', { migrations, refusals: { Declined } });
     const prepared = trips
       .slice(done, done + INPUTS_OF_AN_APP)
       .map(({ way, input }, at) => ({ way, input, run: prepare(app, at, way, input) }));
 
     const box = new Sandbox(app);
     for (const { way, input, run } of prepared) {
-      warnings.resetCalls();
       const verdict = run(box);
-      const isExcused = !options.edition && warnings.callCount();
       if (typeof verdict === 'string') counts[verdict] += 1;
-      else if (isExcused) counts.warned += 1;
       else if (counts.different++ < MOST_SHOWN)
         examples.push(inspect({ way, type: input.text, sent: input.sent, ...verdict }, false, 9));
     }
     box.close();
   }
 
-  for (const [verdict, count] of Object.entries(counts)) totals[verdict] += count;
   assert.equal(counts.different, 0, examples.join('\n'));
   assert.ok(counts.equal >= trips.length * MIN_EQUAL_SHARE, 'too few values have arrived');
-}
-
-/** Each failure of the long form says how to repeat it. */
-const repetition = DRAWN_INPUTS ? ` (JUDGE_SEED=${SEED} JUDGE_INPUTS=${DRAWN_INPUTS})` : '';
-
-test(`with the edition, a value arrives equal, or is refused where it is sent${repetition}`, (t) => {
-  judge(t, { edition: 2027 });
-});
-
-test(`without the edition, no value changes without a warning${repetition}`, (t) => {
-  judge(t, { times: 'sqlite' });
 });

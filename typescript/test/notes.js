@@ -19,7 +19,7 @@ const nextVersion = new App('notes', {
 const BILLS = `CREATE TABLE bills (at TEXT DEFAULT CURRENT_TIMESTAMP); INSERT INTO bills SELECT text FROM notes;
   UPDATE bills SET at = CASE WHEN at GLOB '*.000000*' THEN substr(at, 1, 19)
     WHEN at GLOB '*.???000*' THEN substr(at, 1, 23) ELSE rtrim(at, 'Z') END`;
-const billing = new App('notes', { migrations: { 1: TABLES, 2: BILLS }, times: 'sqlite' });
+const billing = new App('notes', { migrations: { 1: TABLES, 2: BILLS } });
 const START = Date.UTC(2026, 0);
 const STORED_USER = { name: 'ann', hash: 'secret' };
 

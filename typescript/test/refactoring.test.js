@@ -15,11 +15,11 @@ const debit = (end) => ({ kind: 'call', name: 'debit', args: {}, ...end });
 function run({ program }, request) {
   const lines = [];
   const pipe = { send: (it) => lines.push(JSON.parse(it)), receive: () => '{"value": "id"}' };
-  program.run({ args: {}, level: 13, ...request }, pipe, (error) => error.message);
+  program.run({ args: {}, level: 14, ...request }, pipe, (error) => error.message);
   return lines;
 }
 
-/** Returns the value, or the text of the error. */
+/** Returns the value, or the text of the error. By default, the workflow began without the edition, so that only a proof objects. */
 function wake(main, steps, { edition, ...request } = {}) {
   const waits = steps.map((it) => ({ ended_ms: 2, steps: [it] }));
   const workflow = { id: 'w', started_ms: 1, waits, edition };
@@ -49,7 +49,7 @@ test('proof refuses a renamed field, and its line cures it', () => {
     [z.object({ n: z.bigint, all: z.array(settled) }), { n: 5, all: [PAID] }],
   ]) {
     const steps = [debit({ value })];
-    const strict = wake(version({ result }, { edition: 2027 }), steps, { edition: 2027 });
+    const strict = wake(version({ result }), steps, { edition: 2027 });
     for (const error of [wake(version({ result }), steps, PROOF), strict]) {
       assert.match(error, /the stored field (all.)?isPaid of debit would be dropped/);
       assert.ok(error.includes(line) && error.includes("dropped: ['isPaid']"), error);
@@ -78,8 +78,8 @@ test('proof accepts a field that a validator hands on, or computes', () => {
   }
 });
 
-test('edition does not store what the validator drops at once', () => {
-  const app = newApp({ edition: 2027 });
+test('what the validator drops at once is not stored', () => {
+  const app = newApp();
   const bill = app.effect('bill', { args: z.object({ order: z.number }) }, () => {});
   const pay = app.command('pay', (tx) => tx.effect(bill, { order: 7, note: 'a whole row' }));
   assert.deepEqual(run(pay, { kind: 'command', name: 'pay' })[0].ask.args, { order: 7 });
@@ -137,8 +137,11 @@ test('proof and inspect read stored arguments', () => {
   assert.match(wake(main, [debit({ args: PAID })], PROOF), /isPaid of debit/);
   assert.equal(wake(main, [debit({ args: PAID })]).passed, 1);
   const request = { kind: 'timer', name: 'debit', args: PAID };
-  assert.deepEqual(main.program.inspect(request), {}); // The node asks before each attempt.
-  assert.match(main.program.inspect({ ...request, proof: {} }).error, /isPaid of debit/);
+  assert.match(main.program.inspect(request).error, /isPaid of debit/);
+  // The node asks before each attempt, and a workflow that began without the edition stores such fields.
+  const older = { ...request, without_edition: true };
+  assert.deepEqual(main.program.inspect(older), {});
+  assert.match(main.program.inspect({ ...older, proof: {} }).error, /isPaid of debit/);
 });
 
 test('replay advises the former name of a step', () => {
@@ -152,7 +155,7 @@ test('replay advises the former name of a step', () => {
   assert.match(advice('bill'), /\{ order: orderId \}/);
 });
 
-test('key is checked, and needs its level', () => {
+test('key is checked', () => {
   const app = newApp();
   const bill = app.effect('bill', { key: ({ times }) => 'é'.repeat(times) }, () => {});
   app.outcome('billed', bill, () => {});
@@ -162,7 +165,6 @@ test('key is checked, and needs its level', () => {
   });
   assert.equal(wake(main, [], { args: { times: 500 } }).wait.steps[0].key, 'é'.repeat(500));
   assert.match(wake(main, [], { args: { times: 501 } }), /1 to 1000 bytes, not 1002/);
-  assert.match(wake(main, [], { args: { times: 1 }, level: 12 }), /needs level 13: upgrade all/);
   assert.throws(() => newApp().effect('other', { key: 'a' }, () => {}), /key must be a function/);
   const functions = { timer: ['nightly'], outcome: ['billed'], effect: ['bill'] };
   assert.deepEqual(main.program.declare().functions, functions);

@@ -24,7 +24,6 @@ const DEFAULTS = {
   keep: ['outrigger.d.ts', /`keep`, by default (\w+ \w+)/],
   now: ['src/sandbox.js', /options\.now \?\? (new Date\(.*?\))/],
   timeoutMs: ['src/client.js', /, timeoutMs = (\w+)/],
-  times: ['outrigger.d.ts', /('\w+') is the default/],
   zone: ['outrigger.d.ts', /The default zone is (\w+)/],
 };
 

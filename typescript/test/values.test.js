@@ -8,8 +8,8 @@ const z = require('./schemas.js');
 
 class Short extends Refused {}
 
-const newApp = (options = { edition: 2027 }) =>
-  new App('test', { migrations: { 1: 'CREATE TABLE t (v)' }, refusals: { Short }, ...options });
+const newApp = () =>
+  new App('test', { migrations: { 1: 'CREATE TABLE t (v)' }, refusals: { Short } });
 
 function open(t, app) {
   const box = new Sandbox(app);
@@ -17,20 +17,19 @@ function open(t, app) {
   return box;
 }
 
-/** Returns the arguments that a command stores for an effect, or else the command's answer. */
-function stored(args, sent, { level = 13, ...options } = { edition: 2027 }) {
-  const app = newApp(options);
+/** Returns the arguments that a command stores for an effect, or else the command's error. */
+function stored(args, sent, level = 14) {
+  const app = newApp();
   const effect = app.effect('charge', args ? { args } : {}, () => {});
   const { program } = app.command('pay', (tx) => tx.effect(effect, sent));
   const said = [];
   const pipe = { send: (it) => said.push(JSON.parse(it)), receive: () => '{"value": "id"}' };
   program.run({ kind: 'command', name: 'pay', args: {}, level }, pipe, String);
-  const { error, warning } = said.at(-1);
-  return error ?? warning ?? said[0].ask.args;
+  return said.at(-1).error ?? said[0].ask.args;
 }
 
 test('each attempt and the outcome function get the same default, converted once', (t) => {
-  const app = newApp({});
+  const app = newApp();
   const args = ({ euros = 5, reference = randomUUID() }) => ({ euros: euros * 100, reference });
   const charge = app.effect('charge', { args }, () => {});
   let last;
@@ -43,13 +42,13 @@ test('each attempt and the outcome function get the same default, converted once
   assert.deepEqual([first.args.euros, second.args, last], [500, first.args, first.args]);
 });
 
-test('only defaults are stored beside the input, and only from level 13 on', () => {
+test('only defaults are stored beside the input, and none for an old entry', () => {
   const args = ({ cents, unit = 'kg' }) => ({ euros: cents / 100, unit });
   const exact = (path, value) => ({ 'outrigger.exact': [[path, value]] });
   assert.deepEqual(stored(args, { cents: 1 }), { cents: 1, ...exact(['unit'], 'kg') });
   assert.equal(Object.keys(stored(args, { cents: 1 })).at(-1), 'outrigger.exact');
   assert.match(stored(args, exact(['unit'], 'kg')), /rename that argument/);
-  assert.deepEqual(stored(args, { cents: 1 }, { level: 12 }), { cents: 1 });
+  assert.deepEqual(stored(args, { cents: 1 }, 8), { cents: 1 });
   const five = z.number.default(() => 5);
   const twins = z.object({
     a: z.object({ n: five }),
@@ -68,7 +67,7 @@ test('random default is no part of the id of an effect', (t) => {
   assert.equal(open(t, app).call(pay), open(t, app).call(pay));
 });
 
-test('value that would change is refused with the edition, and a warning without it', () => {
+test('value that would change is refused, except in an old entry', () => {
   for (const [args, sent, message] of [
     [() => ({ at: Date.now() }), {}, /other arguments at each use, .* in the caller/],
     [z.object({ at: z.date.default(() => new Date()) }), {}, /other arguments at each use/],
@@ -77,8 +76,7 @@ test('value that would change is refused with the edition, and a warning without
     [undefined, { [Symbol('a')]: 1 }, /without its keys that are symbols/],
   ]) {
     assert.match(stored(args, sent), RegExp(`^TypeError: .*${message.source}`));
-    assert.match(stored(args, sent, {}), RegExp(`^(?!TypeError).*${message.source}`));
-    assert.equal(typeof stored(args, sent, { level: 12 }), 'object');
+    assert.equal(typeof stored(args, sent, 8), 'object');
   }
 });
 
@@ -138,7 +136,7 @@ test('sandbox refuses a result that a cluster cannot store, and the effect still
 });
 
 test('schema that asks for a bigint gets a small one, too', (t) => {
-  const app = newApp({});
+  const app = newApp();
   const args = z.object({ ids: z.array(z.bigint), n: z.number });
   const types = app.command('types', { args }, (tx, { ids, n }) =>
     [...ids, n, tx.one(z.object({ v: z.bigint }), 'SELECT 5 AS v').v].map((it) => typeof it),

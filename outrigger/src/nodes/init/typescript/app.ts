@@ -2,7 +2,7 @@
 
 import { App, isMain, Refused } from 'outrigger';
 
-export const app = new App('my-app', { migrations: 'migrations', edition: 2027 });
+export const app = new App('my-app', { migrations: 'migrations' });
 
 type Note = { id: number; text: string };
 

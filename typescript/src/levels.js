@@ -1,0 +1,41 @@
+// What the level of a run means. No other module names a level.
+//
+// The log has no writes for an entry below level 9, as release 0.1.12 has stored them. Only the program can apply such an
+// *old entry*, and it must write what it wrote then. So `Program.isOldEntry` turns off each later rule for values.
+
+/** From here on, only the leader runs an entry, and the log has its writes. */
+const LEVEL_OF_RESULTS = 9;
+/** A node writes no new entry below it, unless that node is of release 0.1.22. */
+const FLOOR = 14;
+const ADVICE = 'upgrade all nodes, and release the level if you hold it';
+/** Old entries have failed with these texts, and failed work keeps its text in the tables. */
+const OLD_ERRORS = {
+  edition: `the edition 2027 needs level 13: ${ADVICE}`,
+  /** @param {string} effect */
+  key: (effect) => `the key of ${effect} needs level 13: ${ADVICE}`,
+};
+
+/** @typedef {{ kind: string, level?: number }} Run */
+
+/** Whether only this node runs it. @param {Run} run */
+const runsOnce = ({ level = 0 }) => level >= LEVEL_OF_RESULTS;
+
+/** A query has no level, because it writes nothing. @param {Run} run */
+const isOldEntry = (run) => run.kind !== 'query' && !runsOnce(run);
+
+/**
+ * Throws unless this package has the rules for the run.
+ * @param {Run} run
+ * @param {{ namesEdition: boolean, hasOlderNode: boolean }} program
+ */
+function checkLevel(run, { namesEdition, hasOlderNode }) {
+  if (isOldEntry(run) && namesEdition) throw new Error(OLD_ERRORS.edition);
+  if (hasOlderNode && runsOnce(run) && Number(run.level) < FLOOR) {
+    throw new Error(
+      `this package needs level ${FLOOR}, but the cluster has level ${run.level}: ${ADVICE}. ` +
+        'Until then, install the package of the same release as the nodes',
+    );
+  }
+}
+
+module.exports = { OLD_ERRORS, checkLevel, isOldEntry, runsOnce };
