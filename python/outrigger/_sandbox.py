@@ -264,8 +264,8 @@ class Sandbox(Caller):
             raise RuntimeError(done["error"]) from (raised[0] if raised else None)
         if "error" in done:
             problems.append(done["error"])
-        else:
-            self._app = new_app or self._app
+        self._app = new_app or self._app
+        if "time_ms" in done:  # Timers can have fired before an error.
             self._last.clear()  # `with_key` shares it.
             self._last.update(done)
         if raised or problems:

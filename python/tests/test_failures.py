@@ -7,6 +7,7 @@ import select
 import subprocess
 import sys
 import traceback
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -184,6 +185,34 @@ def test_sandbox_raises_an_exception_that_has_no_text() -> None:
     command = program["app"].command(name="mute")(lambda tx: program["fail"](tx))
     with outrigger.Sandbox(program["app"]) as sandbox, pytest.raises(program["Mute"]):
         sandbox.call(command)
+
+
+def test_timer_that_fires_before_a_failing_command_keeps_its_effect_in_a_sandbox() -> None:
+    app = outrigger.App("test", {"t": "CREATE TABLE t (v)"})
+
+    @app.effect
+    def mail(effect: outrigger.Effect) -> None: ...
+
+    @app.timer
+    def remind(tx: outrigger.Transaction) -> None:
+        tx.effect(mail)
+
+    @app.command
+    def plan(tx: outrigger.Transaction) -> None:
+        tx.after(timedelta(), remind)
+
+    @app.command
+    def fail(tx: outrigger.Transaction) -> None:
+        tx.sql("INSERT INTO t VALUES (1)")
+        raise KeyError("a bug")
+
+    with outrigger.Sandbox(app) as sandbox:
+        sandbox.call(plan)
+        assert sandbox.effects == []
+        with pytest.raises(KeyError, match="a bug"):
+            sandbox.call(fail)
+        assert [it.name for it in sandbox.effects] == ["mail"]
+        assert sandbox.sql("SELECT v FROM t") == []
 
 
 def test_frames_of_a_place_are_formatted_once(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -156,13 +156,14 @@ class Sandbox {
       program.run(message, pipe, report, notice);
 
     const { done } = message;
+    const known = new Set(this.#last.failed.map(({ id }) => id));
+    // Timers can have fired before an error.
+    if (done.time_ms !== undefined) this.#last = done;
     // Only the node can say which workflow stops an upgrade.
     if (done.error !== undefined && errors.length && 'start' in order)
       throw new Error(done.error, { cause: errors[0] });
     if (done.error !== undefined) throw errors.length ? errors[0] : new Error(done.error);
     this.#program = program;
-    const known = new Set(this.#last.failed.map(({ id }) => id));
-    this.#last = done;
     if (errors.length) throw errors[0];
     const failed = this.#last.failed.find(({ id }) => !known.has(id));
     if (failed) throw new Error(failed.error);

@@ -4,7 +4,7 @@ const assert = require('node:assert/strict');
 const { spawn } = require('node:child_process');
 const { createInterface } = require('node:readline');
 const { test } = require('node:test');
-const { App, Refused } = require('outrigger');
+const { App, Refused, Sandbox } = require('outrigger');
 const { Project, until } = require('./project.js');
 
 const { Tracebacks, tracebackOf } = require(
@@ -25,6 +25,25 @@ test('program blames its machine only where a command runs once', () => {
     [kindOf(14, 'nowhere'), kindOf(14, 7), kindOf(8, 'nowhere')],
     ['machine', undefined, undefined],
   );
+});
+
+test('timer that fires before a failing command keeps its effect in a sandbox', (t) => {
+  const app = new App('test', { migrations: { 1: 'CREATE TABLE t (v)' } });
+  const mail = app.effect('mail', () => {});
+  const remind = app.timer('remind', (tx) => tx.effect(mail));
+  const plan = app.command('plan', (tx) => tx.after(0, remind));
+  const fail = app.command('fail', (tx) => {
+    tx.sql('INSERT INTO t VALUES (1)');
+    throw new RangeError('a bug');
+  });
+  const box = new Sandbox(app);
+  t.after(() => box.close());
+
+  box.call(plan);
+  assert.equal(box.effects().length, 0);
+  assert.throws(() => box.call(fail), RangeError);
+  assert.equal(box.effects(mail).length, 1);
+  assert.deepEqual(box.sql('SELECT v FROM t'), []);
 });
 
 test('exceptions from one place are logged once a minute', () => {

@@ -120,7 +120,7 @@ pub(super) async fn tell(cluster: &Description, change: &Change, is_noted: bool)
         print(&format!("warning: {doubt}\n"));
     }
     if is_noted {
-        // A cluster below the level goes on without.
+        // The note is only for people, so the upgrade goes on without it.
         drop(ask::<()>(cluster, node, &Request::NoteCommit { version: change.new, commit }).await);
     }
 }

@@ -3,7 +3,7 @@
 //! A version can only begin at a snapshot. So the commands after the newest snapshot come first,
 //! and then those before it, from one snapshot to the next, while there are few and time is left.
 //!
-//! A program whose commands run once need not be deterministic, so it cannot repeat its history. It has [its own way](super::dry_run).
+//! A program with tables need not be deterministic, so it cannot repeat its history. It has [its own way](super::dry_run).
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -11,8 +11,6 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
-use protocol::internal::RESULTS_LEVEL;
-use protocol::level::Level;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::failure::name_entries;
@@ -77,7 +75,7 @@ impl Default for Terms {
     }
 }
 
-/// Prints the differences, and what was left out.
+/// Prints the differences of a program with its own state, and what was left out.
 pub(super) async fn run(
     cluster: &Description,
     change: &Change,
@@ -89,19 +87,18 @@ pub(super) async fn run(
     if history.has_switch {
         history = save(cluster, change, node, end).await?.unwrap_or(history);
     }
-    let mut loaded = Box::pin(load_both(change, node, &history)).await;
-    // The data at which a migration fails may have been repaired since the snapshot.
-    if loaded.is_err()
-        && has_tables(node)
-        && !history.entries.is_empty()
-        && let Some(saved) = save(cluster, change, node, end).await?
-    {
-        history = saved;
-        loaded = Box::pin(load_both(change, node, &history)).await;
-    }
-    let (old_trial, new_trial) = loaded?;
+    let (old_trial, new_trial) = Box::pin(load_both(change, node, &history)).await?;
     show_new_warnings(old_trial.as_ref().ok(), &new_trial).await;
     let trials = match old_trial {
+        // Without a snapshot, it has not had to load anything yet.
+        Ok(_) if new_trial.has_tables() => {
+            let fault = "has tables, and cannot take over the state of a program without them";
+            return Err(Objection::Unusable(fault.to_owned()));
+        }
+        Ok(old_trial) if old_trial.has_tables() => {
+            print("Nothing is compared, because the old version has never opened its tables.\n");
+            return Ok(());
+        }
         Ok(old_trial) => [old_trial, new_trial],
         Err(fault) => {
             print(&format!("Nothing is compared, because the old version {fault}\n"));
@@ -115,7 +112,7 @@ pub(super) async fn run(
     let (mut states, mut waiting) = (None, None);
     if comparison.failure.is_none() && comparison.gaps.is_empty() {
         states = compare_states(&pair.trials, &history).await;
-        waiting = Some(Box::pin(waiting::run(&pair, false, terms.limit)).await.0);
+        waiting = Some(Box::pin(pair.try_waiting(terms.limit)).await.0);
     }
     let trials = Box::pin(comparison.run_earlier(change, node, pair.trials, history)).await?;
     print(&comparison.to_string());
@@ -134,20 +131,14 @@ pub(super) async fn run(
         }
         match Box::pin(load_both(change, node, &now)).await {
             Ok((Ok(old), new)) => {
-                waiting = Some(
-                    Box::pin(waiting::run(&Pair::after(&now, [old, new]), false, terms.limit))
-                        .await
-                        .0,
-                );
+                let pair = Pair::after(&now, [old, new]);
+                waiting = Some(Box::pin(pair.try_waiting(terms.limit)).await.0);
             }
             Ok((Err(_), _)) => {}
             Err(fault) => return Err(objection.unwrap_or(fault)),
         }
     }
     print(waiting.as_deref().unwrap_or(waiting::NOT_TRIED));
-    if has_tables(node) {
-        print(&comparison.untried());
-    }
     objection.map_or(terms.admit(comparison.differences.different > 0), Err)
 }
 
@@ -198,8 +189,6 @@ pub(super) async fn show_recomputed(change: &Change) -> Result<()> {
         let failed =
             |fault: anyhow::Error| Objection::Unusable(fault.to_string()).into_error(change.old);
         trial.map_err(failed)?.end().await;
-    }
-    if history.level >= RESULTS_LEVEL && has_tables(node) {
         print(
             "The nodes refuse this once the log keeps what the commands write. If it does not yet: ",
         );
@@ -289,12 +278,9 @@ async fn apply_with_both(
     first: u64,
     entries: &[Entry],
     callers: &Callers,
-    level: Level,
 ) -> [Result<Vec<CommandResult>>; 2] {
-    let answers = tokio::join!(
-        old.apply(first, entries, callers, level),
-        new.apply(first, entries, callers, level)
-    );
+    let answers =
+        tokio::join!(old.apply(first, entries, callers), new.apply(first, entries, callers));
     if answers.1.is_ok()
         && let Some(warning) = new.warning_of(entries).await
         && old.warning_of(entries).await.is_none()
@@ -343,14 +329,10 @@ impl Comparison {
     async fn run(&mut self, trials: &[Trial; 2], history: &History) {
         self.first = history.start().index.next().0;
         let (mut next, mut rest, mut most) = (self.first, &history.entries[..], 1);
-        let mut migrates = true;
         while !rest.is_empty() && !self.time_left.is_zero() {
-            migrates = migrates && trials[1].awaits_migration().await.unwrap_or(false);
-            // A migration takes as long as it needs, so its entry goes alone.
-            let most_now = if migrates { 1 } else { most };
-            let levels = &history.levels[history.entries.len() - rest.len()..];
-            let (batch, begun) = (next_batch(rest, levels, most_now), Instant::now());
-            match apply_with_both(trials, next, batch, &history.callers, levels[0]).await {
+            let batch = next_batch(rest, most);
+            let begun = Instant::now();
+            match apply_with_both(trials, next, batch, &history.callers).await {
                 [Ok(old), Ok(new)] => {
                     for ((index, entry), (old, new)) in
                         (next..).zip(batch).zip(old.into_iter().zip(new))
@@ -363,21 +345,12 @@ impl Comparison {
                 answers => return self.failure = Some(Failure::new(next, batch, answers)),
             }
             let took = begun.elapsed();
-            if !migrates {
-                self.time_left = self.time_left.saturating_sub(took);
-            }
+            self.time_left = self.time_left.saturating_sub(took);
             most = if took < BATCH_TIME { 2 * batch.len() } else { batch.len() / 2 };
             (next, rest) = (next + batch.len() as u64, &rest[batch.len()..]);
         }
         self.late += rest.iter().filter(|entry| entry.header.kind == EntryKind::Command).count();
         self.gaps.extend(Some(next..=history.end.0).filter(|gap| !gap.is_empty()));
-    }
-
-    /// Says what no trial of a program with tables shows.
-    fn untried(&self) -> String {
-        let has_run = self.differences.compared > 0 || self.failure.is_some();
-        let untried = if has_run { "query" } else { "command or query" };
-        format!("No {untried} of the new version was tried. Only your tests show that they work.\n")
     }
 
     pub(super) fn objection(&self) -> Option<Objection> {
@@ -411,23 +384,16 @@ impl Comparison {
             if let Some([old, new]) = running.take() {
                 tokio::join!(old.end(), new.end());
             }
-            let (old, new) = match Box::pin(load_both(change, node, &history)).await {
-                Ok((Ok(old), new)) => (old, new),
-                Err(fault) if !has_tables(node) => return Err(fault),
-                // A migration need not work on data that is gone.
-                Ok((Err(_), _)) | Err(_) => break,
-            };
+            let (Ok(old), new) = Box::pin(load_both(change, node, &history)).await? else { break };
             self.run(running.insert([old, new]), &history).await;
         }
         Ok(running)
     }
 }
 
-/// Returns the first entries of `rest`: at least one, and otherwise no more than `most`. They have one
-/// of `levels`.
-fn next_batch<'a>(rest: &'a [Entry], levels: &[Level], most: usize) -> &'a [Entry] {
+/// Returns the first entries of `rest`: at least one, and otherwise no more than `most`.
+fn next_batch(rest: &[Entry], most: usize) -> &[Entry] {
     let most = most.min(MAX_BATCH_ENTRIES).min(rest.len().saturating_sub(SINGLE_ENTRIES));
-    let most = levels.iter().take(most).take_while(|level| **level == levels[0]).count();
     let mut bytes = 0;
     let fitting = rest.iter().take(most).take_while(|entry| {
         bytes += entry.command.len();
@@ -497,15 +463,8 @@ mod tests {
         let small = vec![Entry::with_command("a"); SINGLE_ENTRIES + 10];
         let large = vec![Entry::with_command(vec![0; MAX_BATCH_BYTES + 1]); SINGLE_ENTRIES + 10];
         let cases = [(&small[..], 0), (&small, 4), (&small, 99), (&small[10..], 4), (&large, 4)];
-        let lengths = cases.map(|(rest, most)| next_batch(rest, &vec![8; rest.len()], most).len());
+        let lengths = cases.map(|(rest, most)| next_batch(rest, most).len());
         assert_eq!(lengths, [1, 4, 10, 1, 1]);
-    }
-
-    #[test]
-    fn batch_ends_where_the_level_rises() {
-        let entries = vec![Entry::with_command("a"); 2 * SINGLE_ENTRIES];
-        let levels = [vec![7; 3], vec![8; entries.len() - 3]].concat();
-        assert_eq!([0, 3].map(|at| next_batch(&entries[at..], &levels[at..], 9).len()), [3, 9]);
     }
 
     #[test]

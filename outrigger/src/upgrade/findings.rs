@@ -6,10 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
-use protocol::internal::NOT_APPLIED;
 use protocol::internal::deeds::Deeds;
 use protocol::internal::functions::{Counts, Kind};
-use protocol::internal::orders::{Cause, Ran};
+use protocol::internal::orders::{Cause, Run};
 use protocol::level::Level;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
@@ -59,18 +58,22 @@ impl Outcome {
             failure: Some(why),
             is_unmigrated,
         };
-        match trial.run(index, entry, caller, level).await {
-            Ok(Ran { setback: Some(it), .. }) => {
-                failed(it.reason, it.cause == i32::from(Cause::Migrations))
+        let mut ran = match trial.run(index, entry, caller, level).await {
+            Ok(ran) => ran,
+            Err(error) => return failed(error.to_string(), false),
+        };
+
+        let deeds = ran.deeds.take().and_then(|json| serde_json::from_str(&json).ok());
+        match ran.into_run() {
+            Ok(run) => {
+                let logged = Logged::of(&run.writes);
+                let failure = failure_in(&run).or_else(|| logged.failures.first().cloned());
+                Self { result: run.result(), logged, deeds, failure, is_unmigrated: false }
             }
-            Ok(Ran { ref runs, ref deeds, .. }) if let Some(run) = runs.first() => {
-                let (result, logged) = (run.result(), Logged::of(&run.writes));
-                let failure = failure_in(&result).or_else(|| logged.failures.first().cloned());
-                let deeds = deeds.as_ref().and_then(|json| serde_json::from_str(json).ok());
-                Self { result, logged, deeds, failure, is_unmigrated: false }
+            Err(setback) => {
+                let is_unmigrated = setback.cause() == Cause::Migrations;
+                failed(setback.reason, is_unmigrated)
             }
-            Ok(_) => failed("it has not run".to_owned(), false),
-            Err(error) => failed(error.to_string(), false),
         }
     }
 
@@ -80,9 +83,8 @@ impl Outcome {
 }
 
 /// Returns the error of a command that has raised an exception, or has taken too long.
-fn failure_in(result: &CommandResult) -> Option<String> {
-    let CommandResult::Refused(reason) = result else { return None };
-    let text = String::from_utf8_lossy(reason.strip_prefix(NOT_APPLIED.as_bytes())?);
+fn failure_in(run: &Run) -> Option<String> {
+    let text = run.failure()?;
     // Its entry may be that of the trial.
     Some(text.rsplit_once(" (at entry ").map_or(&*text, |(error, _)| error).to_owned())
 }

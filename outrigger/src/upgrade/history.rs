@@ -8,6 +8,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use bytes::Bytes;
 use protocol::client::log::name_of;
+use protocol::internal::ORIGINS_LEVEL as FLOOR;
 use protocol::internal::orders::Run;
 use protocol::level::Level;
 use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
@@ -49,10 +50,8 @@ pub(super) struct History {
     pub(super) callers: Callers,
     /// The cluster's level at each of `entries`.
     pub(super) levels: Vec<Level>,
-    /// Its level after them.
+    /// The level at which the next entry of the cluster would run. The commit index can be far beyond `entries`.
     pub(super) level: Level,
-    /// Its level at the commit index, which can be far beyond them.
-    pub(super) present_level: Level,
     /// Where `entries` ends, if it [is complete](Self::is_complete).
     pub(super) end: Index,
     /// The cluster's time after them.
@@ -167,7 +166,8 @@ impl History {
         let time_ms = time_ms.unwrap_or(before_ms);
         let indexes = (first.0..).take(entries.len());
         let levels = indexes.map(|index| sessions.level_at(Index(index))).collect();
-        let level = sessions.level();
+        // A cluster below the floor rises to it before it runs anything new.
+        let level = sessions.level().max(logged_level).max(FLOOR);
         Ok(Self {
             source,
             snapshot,
@@ -177,7 +177,6 @@ impl History {
             callers,
             levels,
             level,
-            present_level: level.max(logged_level),
             end,
             time_ms,
             has_switch,

@@ -30,7 +30,7 @@ pub(super) enum Objection {
     /// With what to do about it.
     #[error("{0}")]
     Workflows(String),
-    /// Only with the edition. Each line has something that works today, and would no longer.
+    /// Each line has something that works today, and would no longer.
     #[error("the new version breaks what works today:\n{0}")]
     Breaks(String),
     /// Only if it is strict.

@@ -2,9 +2,7 @@
 
 use std::fmt::Write;
 
-use protocol::internal::WORKFLOWS_LEVEL;
 use protocol::internal::proof::Proof;
-use protocol::level::Level;
 use protocol::machine::tables::SQL_QUERY;
 use protocol::machine::versions::Version;
 use raft_client::{Client, Error};
@@ -24,16 +22,13 @@ const ADVICE: &str = "If the steps have changed, keep the old way for the workfl
 
 and the old steps under its `else`. If you have deleted such an `if`, it is still needed. Or let a workflow rest with `outrigger workflows park ID`. With `upgrade --force`, those that do not fit fail, and are kept.";
 
-/// Prints what the proof has found. The trial has the state after this `entry`, at this `level`.
+/// Prints what the proof has found. The trial has the state after this `entry`.
 pub(super) async fn run(
     trial: &Trial,
     change: &Change,
-    (entry, level): (u64, Level),
+    entry: u64,
     is_forced: bool,
 ) -> Result<(), Objection> {
-    if level < WORKFLOWS_LEVEL {
-        return Ok(());
-    }
     let verdict = match trial.prove().await {
         Ok(Proof { count, unfit, first_unfit: Some((workflow, why)), .. }) => {
             Err(Objection::Workflows(format!(
@@ -110,7 +105,7 @@ pub(super) async fn has_passed_switch(client: &Client, version: Version) -> bool
     match client.query(format!("{SQL_QUERY} {args}").into()).await {
         Ok(answer) => serde_json::from_slice::<serde_json::Value>(&answer.result)
             .is_ok_and(|it| it["rows"] == json!([])),
-        // Below level 12, there is no such table.
+        // A program with its own state has no such table, nor do tables that have run no entry.
         Err(error) => matches!(error, Error::Refused(_)),
     }
 }

@@ -10,16 +10,15 @@ use bytes::Bytes;
 use prost::Message as _;
 use protocol::compat::{Capabilities, MachineRequest, MachineState};
 use protocol::internal::functions::Functions;
-use protocol::internal::orders::{Answer, Batch, Order, Piece, Ran, Repeated, Repetition};
+use protocol::internal::orders::{Answer, Batch, Order, Piece, Ran, Repeated, Repetition, Run};
 use protocol::internal::proof::{self, Proof};
-use protocol::level::{Level, SOUND_TABLES};
+use protocol::level::Level;
 use protocol::machine::agenda::{Position, Report, Review};
 use protocol::machine::calls::Call;
 use protocol::machine::entries::{Entry, EntryBlobBuilder};
 use protocol::machine::failure::RESTARTS;
 use protocol::machine::inspection::{self, Inspection};
 use protocol::machine::snapshot as stream;
-use protocol::machine::tables::SQL_QUERY;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::{Version, VersionServiceClient};
 use protocol::machine::{
@@ -108,32 +107,6 @@ impl Trial {
         self.can.keeps_failed_work && self.can.takes_timers_call
     }
 
-    /// Returns how many migrations its tables have had.
-    pub(super) async fn migrations(&self) -> Result<u64> {
-        if !self.can.has_tables {
-            return Ok(0);
-        }
-        self.number("SELECT count(*) FROM outrigger_migrations").await
-    }
-
-    /// Call it after the trial has applied an entry.
-    pub(super) async fn has_edition(&self) -> bool {
-        self.number("SELECT count(edition) FROM outrigger_facts").await.is_ok_and(|it| it > 0)
-    }
-
-    async fn number(&self, select: &str) -> Result<u64> {
-        let query = format!("{SQL_QUERY} {}", serde_json::json!({ "sql": select }));
-        let query = Query { boot: BOOT, min_applied_index: 0, query: query.into() };
-        // Until its migrations have run, it answers no query.
-        let CommandResult::Done(rows) =
-            self.call(self.machine.client.query(within(APPLY_LIMIT), query)).await?
-        else {
-            return Ok(0);
-        };
-        let rows: serde_json::Value = serde_json::from_slice(&rows)?;
-        rows["rows"][0][0].as_u64().context("its answer is invalid")
-    }
-
     /// Returns a line for each thing that the author of a program with tables should look at.
     pub(super) async fn warnings(&self) -> String {
         let query =
@@ -174,11 +147,6 @@ impl Trial {
             proof = serde_json::from_slice(&answer)?;
         }
         Ok(proof)
-    }
-
-    /// Such tables ask for an entry at once.
-    pub(super) async fn awaits_migration(&self) -> Result<bool> {
-        Ok(self.can.has_tables && self.review(None).await?.agenda.wake_at_ms == Some(0))
     }
 
     /// Loads a state whose last entry is `last`.
@@ -252,18 +220,15 @@ impl Trial {
         self.call(self.machine.client.finish_restore(within(MAX_DEADLINE), finish)).await.map(drop)
     }
 
-    /// Applies a batch by the rules of this level. Returns a result for each entry.
+    /// Lets a program with its own state apply a batch. Returns a result for each entry.
     pub(super) async fn apply(
         &self,
         first_index: u64,
         entries: &[Entry],
         callers: &Callers,
-        level: Level,
     ) -> Result<Vec<CommandResult>> {
+        assert!(!self.can.has_tables, "tables run an entry, and repeat its writes");
         let mut batch = EntryBlobBuilder::new();
-        if self.can.has_tables && level >= SOUND_TABLES {
-            batch.name_level(level);
-        }
         for (index, entry) in (first_index..).zip(entries) {
             let entry = entry.for_machine(self.can.has_agenda);
             if let Some(name) = callers.of(index).filter(|_| self.can.takes_callers) {
@@ -272,12 +237,10 @@ impl Trial {
             batch.push(&entry.header, &entry.command);
         }
         let request = Apply { boot: BOOT, first_index, entries: batch.finish() };
-        // The node limits each call of a program with tables. Their migrations can take long.
-        let limit = if self.can.has_tables { MAX_DEADLINE } else { APPLY_LIMIT };
-        Ok(self.call(self.machine.client.apply(within(limit), request)).await?.results)
+        Ok(self.call(self.machine.client.apply(within(APPLY_LIMIT), request)).await?.results)
     }
 
-    /// Lets a program with tables run this as the next entry, `index`. Its next call undoes that.
+    /// Lets a program with tables run this as the next entry, `index`, and undo it.
     pub(super) async fn run(
         &self,
         index: u64,
@@ -285,23 +248,32 @@ impl Trial {
         caller: Option<&str>,
         level: Level,
     ) -> Result<Ran> {
-        let mut blob = EntryBlobBuilder::new();
-        blob.name_level(level);
-        caller.inspect(|name| blob.name_caller(name));
-        blob.push(&entry.header, &entry.command);
-        let entries = blob.finish().as_bytes().clone();
-        let answer = self
-            .order(Order::Run(Batch {
-                first_index: index,
-                entries,
-                wants_deeds: true,
-                ..Batch::default()
-            }))
-            .await?;
+        let batch = Batch { wants_deeds: true, ..batch_of(index, entry, caller, level) };
+        let ran = self.run_batch(batch).await?;
         // The run may have ended the program.
         self.attach_while(|_| true).await?;
-        let Some(Answer::Ran(ran)) = answer else { bail!("its answer is invalid") };
         Ok(ran)
+    }
+
+    /// Lets a program with tables run this event as the next entry, `index`, and commit it.
+    pub(super) async fn commit(&self, index: u64, event: &Entry, level: Level) -> Result<Run> {
+        match self.run_batch(batch_of(index, event, None, level)).await?.into_run() {
+            Ok(run) => self.repeat(run.repetition(event.header.term, level)).await.map(|()| run),
+            Err(setback) => {
+                // The run may have ended the program. If that does not start again, the setback is still the cause.
+                drop(self.attach_while(|_| true).await);
+                bail!(setback.reason)
+            }
+        }
+    }
+
+    async fn run_batch(&self, batch: Batch) -> Result<Ran> {
+        match self.order(Order::Run(batch)).await? {
+            Some(Answer::Ran(ran)) => Ok(ran),
+            Some(Answer::Repeated(_) | Answer::NotPurged(_)) | None => {
+                bail!("its answer is invalid")
+            }
+        }
     }
 
     /// Lets its tables execute and commit writes of the log.
@@ -319,8 +291,9 @@ impl Trial {
         let order = order.into_bytes();
         let (mut next, mut answer) = (Piece::of(&order, 0, BOOT), Vec::new());
         loop {
-            let piece =
-                Piece::decode(self.ask(MachineRequest::Call(Call::Order(next.clone()))).await?)?;
+            // The node limits each call of a program with tables. Their migrations can take long.
+            let request = MachineRequest::Call(Call::Order(next.clone()));
+            let piece = Piece::decode(self.ask_within(MAX_DEADLINE, request).await?)?;
             answer.extend_from_slice(&piece.bytes);
             next = match (next.has_more, piece.has_more) {
                 (true, _) => Piece::of(&order, next.end(), BOOT),
@@ -335,7 +308,7 @@ impl Trial {
         Ok(serde_json::from_slice(&self.ask(MachineRequest::Call(Call::Functions(false))).await?)?)
     }
 
-    /// Returns the warning of one of these entries. A trial lets a program drop work that fails, and warn:
+    /// Returns the warning of one of these entries. A trial lets a program with its own state drop work that fails, and warn:
     /// to keep it can need a rebuild. The cluster would keep it, so the text must not say otherwise.
     pub(super) async fn warning_of(&self, entries: &[Entry]) -> Option<String> {
         let (mut text, at_ms) = self.review(None).await.ok()?.agenda.warning?;
@@ -366,10 +339,11 @@ impl Trial {
     }
 
     async fn ask(&self, request: MachineRequest) -> Result<Bytes> {
-        match self
-            .call(self.machine.client.query(within(APPLY_LIMIT), request.into_query()))
-            .await?
-        {
+        self.ask_within(APPLY_LIMIT, request).await
+    }
+
+    async fn ask_within(&self, limit: Duration, request: MachineRequest) -> Result<Bytes> {
+        match self.call(self.machine.client.query(within(limit), request.into_query())).await? {
             CommandResult::Done(answer) => Ok(answer),
             CommandResult::Refused(reason) => bail!(String::from_utf8_lossy(&reason).into_owned()),
             CommandResult::Skipped => bail!("no answer"),
@@ -405,4 +379,12 @@ impl Trial {
             Ok(_) | Err(_) => bail!(error),
         }
     }
+}
+
+fn batch_of(index: u64, entry: &Entry, caller: Option<&str>, level: Level) -> Batch {
+    let mut blob = EntryBlobBuilder::new();
+    blob.name_level(level);
+    caller.inspect(|name| blob.name_caller(name));
+    blob.push(&entry.header, &entry.command);
+    Batch { first_index: index, entries: blob.finish().as_bytes().clone(), ..Batch::default() }
 }

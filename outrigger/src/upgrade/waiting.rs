@@ -1,10 +1,10 @@
 //! Tries the timers, effects and failed work that the old version leaves to the new one: one of each kind.
 //!
-//! The new version first takes over the state, as at the switch. After its own run of the newest
-//! commands, it would have its own timers.
+//! A new version with its own state first takes over that of the old one, as at the switch. After its own run of the
+//! newest commands, it would have its own timers. Tables have undone those runs.
 //!
 //! A timer runs before its time, and an effect gets an invented result. A correct program can fail
-//! at either. So a finding is named, and ends only the upgrade of a program with the edition, if the old version works there.
+//! at either. So a finding is named, and ends only the upgrade of a program with tables, if the old version works there.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -17,6 +17,7 @@ use protocol::machine::entries::Entry;
 use protocol::machine::inspection::Unfit;
 use protocol::machine::timers::{MAX_LISTED, Selection};
 use raft::consensus::LogId;
+use state_machine::internal::Logged;
 use state_machine::machine::Callers;
 
 use super::differences::{Answer, are_equal, kind_of, one_line, side_by_side};
@@ -66,11 +67,10 @@ impl Samples {
 
 /// Both versions, while they apply entries that no log has.
 struct Preview<'a> {
-    old: &'a Trial,
+    /// `None` if the old version cannot run on this data.
+    old: Option<&'a Trial>,
     new: &'a Trial,
-    last: LogId,
-    time_ms: u64,
-    level: Level,
+    at: Point,
     /// For each of failed work, timers and outcomes.
     limit: Duration,
     deadline: Instant,
@@ -79,65 +79,78 @@ struct Preview<'a> {
     broken: Vec<String>,
 }
 
-/// Two versions, and where both are.
-pub(super) struct Pair {
-    pub(super) trials: [Trial; 2],
+/// Where a trial is, and so what its next entry is like.
+#[derive(Clone, Copy)]
+pub(super) struct Point {
     pub(super) last: LogId,
     pub(super) time_ms: u64,
     pub(super) level: Level,
 }
 
-impl Pair {
-    /// For trials that have applied all of this history.
-    pub(super) fn after(history: &History, trials: [Trial; 2]) -> Self {
-        Self { trials, last: history.last(), time_ms: history.time_ms, level: history.level }
+impl Point {
+    /// For a trial that has loaded the state of this history.
+    pub(super) fn before(history: &History) -> Self {
+        Self { last: history.start(), time_ms: history.time_ms, level: history.level }
     }
 }
 
-pub(super) fn migrations_work(took: Duration) -> String {
-    let seconds = took.as_secs_f64().max(0.1);
-    format!(
-        "The migrations work on the present data. They will hold up writes for about {seconds:.1} s.\n\
-             They stay if you go back, so the old version must work with them."
-    )
+/// Two versions, and where both are.
+pub(super) struct Pair {
+    pub(super) trials: [Trial; 2],
+    pub(super) at: Point,
 }
 
-/// Returns what was tried and found, and the work at which only the new version fails. `limit` is the time that the commands had. `has_state`: whether the new version
-/// has the state of the old one already, and has migrated it.
-pub(super) async fn run(pair: &Pair, has_state: bool, limit: Duration) -> (String, Vec<String>) {
-    let (&Pair { trials: [ref old, ref new], last, time_ms, level }, deadline) =
-        (pair, Instant::now());
-    let (limit, text) = ((limit / 2).min(LONGEST_LIMIT), String::new());
-    let mut preview =
-        Preview { old, new, last, time_ms, level, limit, deadline, text, broken: Vec::new() };
-    let text = match preview.run(has_state).await {
-        Ok(()) => preview.text,
-        Err(error) => {
-            let reason = one_line(format!("{error:#}").as_bytes());
-            format!(
-                "{}The dry run is incomplete. Not all waiting timers and effects were tried: {reason}\n",
-                preview.text
-            )
+impl Pair {
+    /// For trials that have applied all of this history.
+    pub(super) fn after(history: &History, trials: [Trial; 2]) -> Self {
+        Self { trials, at: Point { last: history.last(), ..Point::before(history) } }
+    }
+
+    /// Returns what was tried and found, and the work at which only the new version fails. `limit` is the time that
+    /// the commands had. Tables must have had their migrations.
+    pub(super) async fn try_waiting(&self, limit: Duration) -> (String, Vec<String>) {
+        let [old, new] = &self.trials;
+        Preview::new(Some(old), new, self.at, limit).report().await
+    }
+}
+
+/// Like [`Pair::try_waiting`], for tables on which the old version cannot run. A failure may be an old one, so it is only named.
+pub(super) async fn try_alone(new: &Trial, at: Point, limit: Duration) -> String {
+    Preview::new(None, new, at, limit).report().await.0
+}
+
+impl<'a> Preview<'a> {
+    fn new(old: Option<&'a Trial>, new: &'a Trial, at: Point, limit: Duration) -> Self {
+        Self {
+            old,
+            new,
+            at,
+            limit: (limit / 2).min(LONGEST_LIMIT),
+            deadline: Instant::now(),
+            text: String::new(),
+            broken: Vec::new(),
         }
-    };
-    (text, preview.broken)
-}
+    }
 
-impl Preview<'_> {
-    async fn run(&mut self, has_state: bool) -> Result<()> {
-        let Agenda { wake_at_ms, effects: count, .. } = self.old.review(None).await?.agenda;
-        let failed = self.failed().await?;
-        let migrations = self.new.migrations().await?.saturating_sub(self.old.migrations().await?);
-        // Without a command to run, the new version has not migrated yet.
-        let may_migrate = migrations > 0 || self.new.awaits_migration().await?;
-        if wake_at_ms.is_none() && count == 0 && failed.0.chosen.is_empty() && !may_migrate {
+    async fn report(mut self) -> (String, Vec<String>) {
+        if let Err(error) = self.run().await {
+            let reason = one_line(format!("{error:#}").as_bytes());
+            self.say(&format!(
+                "The dry run is incomplete. Not all waiting timers and effects were tried: {reason}"
+            ));
+        }
+        (self.text, self.broken)
+    }
+
+    async fn run(&mut self) -> Result<()> {
+        let holder = self.old.unwrap_or(self.new);
+        let Agenda { wake_at_ms, effects: count, .. } = holder.review(None).await?.agenda;
+        let failed = self.failed(holder).await?;
+        if wake_at_ms.is_none() && count == 0 && failed.0.chosen.is_empty() {
             return Ok(());
         }
-        if !has_state {
-            self.new.take_over(self.old).await.context("the new version did not get the state")?;
-        }
-        if self.new.awaits_migration().await? {
-            self.migrate().await?;
+        if !self.new.has_tables() {
+            self.new.take_over(holder).await.context("the new version did not get the state")?;
         }
         let agenda = self.new.review(None).await?.agenda;
         if wake_at_ms.is_some() && agenda.wake_at_ms.is_none() || agenda.effects < count {
@@ -151,8 +164,8 @@ impl Preview<'_> {
         if agenda.wake_at_ms.is_some() && self.new.lists_timers() {
             let (timers, count) = self.timers().await?;
             self.try_all("waiting timers", timers, count).await?;
-        } else if agenda.wake_at_ms.is_some() {
-            self.let_time_pass().await?;
+        } else if let Some(old) = self.old.filter(|_| agenda.wake_at_ms.is_some()) {
+            self.let_time_pass(old).await?;
         }
         self.try_all(
             "outcomes of waiting effects (the effects themselves are not tried)",
@@ -160,15 +173,6 @@ impl Preview<'_> {
             agenda.effects,
         )
         .await
-    }
-
-    async fn migrate(&mut self) -> Result<()> {
-        let (index, entry) = self.next_entry(&Event::default(), 0);
-        self.old.apply(index, &entry, &Callers::default(), self.level).await?;
-        let begun = Instant::now();
-        self.new.apply(index, &entry, &Callers::default(), self.level).await?;
-        self.say(&migrations_work(begun.elapsed()));
-        Ok(())
     }
 
     /// Names the work that the new version cannot begin. No trial may run an effect to find that out.
@@ -199,12 +203,12 @@ impl Preview<'_> {
     }
 
     /// Also returns how much work has failed.
-    async fn failed(&self) -> Result<(Samples, u64)> {
+    async fn failed(&self, holder: &Trial) -> Result<(Samples, u64)> {
         let mut samples = Samples::default();
-        if !self.old.lists_timers() || !self.new.lists_timers() {
+        if !holder.lists_timers() || !self.new.lists_timers() {
             return Ok((samples, 0));
         }
-        let listing = self.old.timers(Selection::first(0, MAX_LISTED)).await?;
+        let listing = holder.timers(Selection::first(0, MAX_LISTED)).await?;
         for work in listing.failed {
             let kind = work.command.as_ref().map(|command| kind_of(command.as_bytes()));
             samples.add(format!("{kind:?} {:?}", work.effect), || Sample {
@@ -320,22 +324,27 @@ impl Preview<'_> {
     /// Returns what the old and the new version do, and whether both programs still run.
     async fn try_one(&mut self, sample: &Sample) -> ([Answer; 2], Result<()>) {
         let (index, entry) = self.next_entry(&sample.event, 0);
-        let (id, is_old_able) =
-            (Some(&*sample.id), sample.place.is_none() || self.old.lists_timers());
-        let (old, new) = tokio::join!(
-            outcome(self.old, index, &entry, self.level, id),
-            outcome(self.new, index, &entry, self.level, id)
-        );
+        let id = Some(&*sample.id);
+        let not_tried = || Ok(CommandResult::Done("(not tried)".into()));
+        let of_old = async {
+            let Some(old) = self.old else { return Ok(not_tried()) };
+            let answer = outcome(old, index, &entry, self.at.level, id).await?;
+            anyhow::Ok(if sample.place.is_none() || old.lists_timers() {
+                answer
+            } else {
+                not_tried()
+            })
+        };
+        let (old, new) = tokio::join!(of_old, outcome(self.new, index, &entry, self.at.level, id));
         let end =
             if old.is_ok() && new.is_ok() { Ok(()) } else { Err(anyhow!("a program has ended")) };
-        let old =
-            if is_old_able { old.flatten() } else { Ok(CommandResult::Done("(not tried)".into())) };
-        ([old, new.flatten()], end)
+        ([old.flatten(), new.flatten()], end)
     }
 
     /// For a program that cannot list its timers. Only its state can show a refusal.
-    async fn let_time_pass(&mut self) -> Result<()> {
-        let (begin_ms, were_equal) = (self.time_ms, self.are_states_equal().await == Some(true));
+    async fn let_time_pass(&mut self, old: &Trial) -> Result<()> {
+        let begin_ms = self.at.time_ms;
+        let were_equal = self.are_states_equal(old).await == Some(true);
         self.say(&format!(
             "The new version cannot list its timers, as its helper file or library is older. So both \
              versions got up to {HORIZON_DAYS} days of time."
@@ -350,12 +359,12 @@ impl Preview<'_> {
             }
             // The steps grow, so that many timers need few entries.
             let doubled_ms =
-                if wake_at_ms > self.time_ms { 2 * self.time_ms - begin_ms } else { 0 };
+                if wake_at_ms > self.at.time_ms { 2 * self.at.time_ms - begin_ms } else { 0 };
             let (index, entry) =
                 self.next_entry(&Event::default(), wake_at_ms.max(doubled_ms).min(end_ms));
             let (old, new) = tokio::join!(
-                outcome(self.old, index, &entry, self.level, None),
-                outcome(self.new, index, &entry, self.level, None)
+                outcome(old, index, &entry, self.at.level, None),
+                outcome(self.new, index, &entry, self.at.level, None)
             );
             let (old, new) = (old.flatten(), new.flatten());
             if new.is_err() {
@@ -365,12 +374,12 @@ impl Preview<'_> {
                 return Ok(());
             }
         }
-        match if were_equal { self.are_states_equal().await } else { None } {
+        match if were_equal { self.are_states_equal(old).await } else { None } {
             Some(true) => self.say("No timer fails, and both versions reach the same state."),
             Some(false) => {
                 self.say("No timer fails, but the states then differ: the new version refuses a timer, or does something else.");
                 let (old, new) =
-                    tokio::join!(self.old.query(self.time_ms), self.new.query(self.time_ms));
+                    tokio::join!(old.query(self.at.time_ms), self.new.query(self.at.time_ms));
                 if matches!(old, Ok(CommandResult::Done(_))) && !are_equal(&old, &new) {
                     self.say("  an empty query");
                     self.text += &side_by_side(&old, &new);
@@ -381,19 +390,21 @@ impl Preview<'_> {
         Ok(())
     }
 
-    async fn are_states_equal(&self) -> Option<bool> {
-        let index = self.last.index.0;
-        let (old, new) = tokio::join!(self.old.checksum(index), self.new.checksum(index));
+    async fn are_states_equal(&self, old: &Trial) -> Option<bool> {
+        let index = self.at.last.index.0;
+        let (old, new) = tokio::join!(old.checksum(index), self.new.checksum(index));
         Some(old.ok()? == new.ok()?)
     }
 
     /// Each entry has a time of its own, because a warning names only the time.
-    fn next_entry(&mut self, event: &Event, not_before_ms: u64) -> (u64, [Entry; 1]) {
-        (self.last.index, self.time_ms) =
-            (self.last.index.next(), not_before_ms.max(self.time_ms + 1));
-        let mut entry = Entry::with_event(event, self.time_ms);
-        entry.header.term = self.last.term.0;
-        (self.last.index.0, [entry])
+    fn next_entry(&mut self, event: &Event, not_before_ms: u64) -> (u64, Entry) {
+        let Point { last, time_ms, .. } = &mut self.at;
+        last.index = last.index.next();
+        *time_ms = not_before_ms.max(*time_ms + 1);
+
+        let mut entry = Entry::with_event(event, *time_ms);
+        entry.header.term = last.term.0;
+        (last.index.0, entry)
     }
 
     fn start_clock(&mut self) {
@@ -413,14 +424,22 @@ impl Preview<'_> {
 async fn outcome(
     trial: &Trial,
     index: u64,
-    entry: &[Entry],
+    entry: &Entry,
     level: Level,
     id: Option<&str>,
 ) -> Result<Answer> {
-    trial.apply(index, entry, &Callers::default(), level).await?;
-    if let Some(warning) = trial.warning_of(entry).await {
-        return Ok(Err(anyhow!(warning)));
+    let failure = if trial.has_tables() {
+        let run = trial.commit(index, entry, level).await?;
+        Logged::of(&run.writes).failures.into_iter().next()
+    } else {
+        let entries = std::slice::from_ref(entry);
+        trial.apply(index, entries, &Callers::default()).await?;
+        trial.warning_of(entries).await
+    };
+    if let Some(failure) = failure {
+        return Ok(Err(anyhow!(failure)));
     }
+
     if !trial.lists_timers() {
         return Ok(Ok(CommandResult::Done("(does not fail)".into())));
     }

@@ -92,6 +92,9 @@ fn effect_that_cannot_run_uses_up_no_try_and_is_named_by_the_upgrade() {
         "2 outcomes mailed: this version has no outcome mailed",
         "2 timers expire: this version has no timer expire",
     ];
+    edit(&cluster, "TAKES = {}");
+    let told = cluster.refuses(&["upgrade"], "the new version breaks what works today");
+    assert_has(&told, &lacks_all);
     for (change, named, error) in [
         ("TAKES = {}", &lacks_all[..], "no try: this version has no effect mail"),
         ("TAKES['mail'] = 'cc'", &["2 effects mail: mail needs cc"], "no try: mail needs cc"),
@@ -103,7 +106,7 @@ fn effect_that_cannot_run_uses_up_no_try_and_is_named_by_the_upgrade() {
         ),
     ] {
         edit(&cluster, &format!("PERFORMS = True; {change}"));
-        assert_has(&cluster.control(&["upgrade"]), named);
+        assert_has(&cluster.control(&["upgrade", "--force"]), named);
         retry_until(&cluster, "effects", error, 2);
     }
     edit(&cluster, "PERFORMS = True");
@@ -150,7 +153,7 @@ fn operator_passes_a_wrong_trial_and_the_log_names_only_that() {
 }
 
 #[test]
-fn trial_runs_commands_by_the_rules_of_their_level() {
+fn trial_runs_commands_at_the_level_of_the_cluster() {
     let Some(cluster) = start("") else { return };
     cluster.client(&["submit", "look"]);
     edit(&cluster, "IN_TRIAL = 'request.get(\"level\")'");

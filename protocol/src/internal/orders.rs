@@ -13,6 +13,8 @@
 use bytes::Bytes;
 use prost::{Enumeration, Message, Oneof};
 
+use super::NOT_APPLIED;
+use crate::level::Level;
 use crate::machine::CommandResult;
 use crate::machine::agenda::Agenda;
 
@@ -301,6 +303,38 @@ impl Run {
             .map(CommandResult::Done)
             .or_else(refused)
             .unwrap_or(CommandResult::Skipped)
+    }
+
+    /// Returns the error of a command that has raised an exception or broken a limit, and so has changed nothing.
+    pub fn failure(&self) -> Option<String> {
+        let error = self.refused.as_ref()?.strip_prefix(NOT_APPLIED.as_bytes())?;
+        Some(String::from_utf8_lossy(error).into_owned())
+    }
+
+    /// Returns the order that commits this run. Tests and dry runs have no log, so each of their runs counts at once.
+    pub fn repetition(&self, term: u64, level: Level) -> Repetition {
+        let index = self.index;
+        Repetition {
+            first_index: index,
+            last_index: index,
+            last_term: term,
+            level: level.into(),
+            writes: vec![EntryWrites { index, writes: self.writes.clone(), may_differ: false }],
+        }
+    }
+}
+
+impl Ran {
+    /// Returns the run of a batch that had one command or event.
+    ///
+    /// # Errors
+    /// The entry has no result. Without a log, it gets no second try.
+    pub fn into_run(mut self) -> Result<Run, Setback> {
+        if let Some(setback) = self.setback {
+            return Err(setback);
+        }
+        let reason = || "it has not run".to_owned();
+        self.runs.pop().ok_or_else(|| Setback { reason: reason(), ..Setback::default() })
     }
 }
 

@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
-use protocol::internal::NOT_APPLIED;
-use protocol::internal::orders::{Batch, EntryWrites, Repetition, Run};
+use protocol::internal::orders::{Batch, Run};
 use protocol::level::KNOWN;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::Entry;
@@ -125,15 +124,10 @@ fn tables_of(machine: &mut AnyMachine) -> Result<&mut dyn RunsOnce> {
 
 /// Runs and commits the next entry. Fails if its command or one of its timers does.
 fn run_entry(leader: &mut AnyMachine, entry: &Entry) -> Result<Run> {
-    let mut ran = tables_of(leader)?.run(std::slice::from_ref(entry), &Batch::default())?;
-    if let Some(setback) = ran.setback {
-        bail!(setback.reason);
-    }
-    let run = ran.runs.pop().context("it has not run")?;
-    if let CommandResult::Refused(reason) = run.result()
-        && let Some(error) = reason.strip_prefix(NOT_APPLIED.as_bytes())
-    {
-        bail!(shown(error));
+    let ran = tables_of(leader)?.run(std::slice::from_ref(entry), &Batch::default())?;
+    let run = ran.into_run().map_err(|setback| anyhow!(setback.reason))?;
+    if let Some(error) = run.failure() {
+        bail!(shown(error.as_bytes()));
     }
     repeat(leader, &run)?;
     let timers = leader.timers(&Selection::first(0, 1))?.map_err(anyhow::Error::msg)?;
@@ -145,15 +139,8 @@ fn run_entry(leader: &mut AnyMachine, entry: &Entry) -> Result<Run> {
 
 /// Only the tables count. In which order `RETURNING` gives its rows does not.
 fn repeat(machine: &mut AnyMachine, run: &Run) -> Result<()> {
-    let (index, writes) = (run.index, run.writes.clone());
-    let writes = vec![EntryWrites { index, writes, may_differ: true }];
-    let repetition = Repetition {
-        first_index: index,
-        last_index: index,
-        last_term: 1,
-        level: KNOWN.into(),
-        writes,
-    };
+    let mut repetition = run.repetition(1, KNOWN);
+    repetition.writes[0].may_differ = true;
     Ok(tables_of(machine)?.repeat(&repetition).map(drop)?)
 }
 

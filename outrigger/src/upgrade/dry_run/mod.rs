@@ -1,4 +1,4 @@
-//! The dry run of a program whose commands run once. Each recent entry runs on the data that it has met.
+//! The dry run of a program with tables. Each recent entry runs on the data that it has met.
 //!
 //! ```text
 //!  a kept snapshot ─▶ both versions run an entry, and undo it ─▶ both repeat what it has written ─▶ … ─▶ the present data
@@ -18,7 +18,6 @@ mod present;
 
 use std::time::Duration;
 
-use protocol::internal::RESULTS_LEVEL;
 use tokio::task::spawn_blocking;
 
 use self::present::Present;
@@ -27,7 +26,7 @@ use super::findings::Findings;
 use super::history::{History, Recorded};
 use super::nodes::{Change, Node};
 use super::objection::Objection;
-use super::waiting::Pair;
+use super::waiting::{Pair, Point};
 use crate::os::output::print;
 use crate::supervisor::control::Description;
 
@@ -46,7 +45,7 @@ pub(super) async fn show(
     state_machine::check_room(&node.description.directory, COPIES_OF_TABLES)
         .map_err(Objection::NoRoom)?;
     // The futures are large, and their callers would be, too.
-    if history.level >= RESULTS_LEVEL && comparison::has_tables(node) {
+    if comparison::has_tables(node) {
         Box::pin(run(cluster, change, node, history, terms)).await
     } else {
         Box::pin(comparison::run(cluster, change, node, history, terms)).await
@@ -78,11 +77,13 @@ async fn run(
     };
     match Box::pin(load_both(change, node, &now)).await? {
         (Ok(old), new) => {
-            let pair = Pair { last: now.start(), ..Pair::after(&now, [old, new]) };
+            let pair = Pair { trials: [old, new], at: Point::before(&now) };
             drop(now);
             Box::pin(present.try_both(pair, &rest.commands, rest.first_entry)).await
         }
-        (Err(fault), new) => Box::pin(present.try_new_alone(&new, &now, &fault)).await,
+        (Err(fault), new) => {
+            Box::pin(present.try_new_alone(&new, Point::before(&now), &fault)).await
+        }
     }
 }
 

@@ -18,7 +18,7 @@ use crate::upgrade::findings::{Findings, Subject};
 use crate::upgrade::history::History;
 use crate::upgrade::nodes::{Change, Node};
 use crate::upgrade::trial::Trial;
-use crate::upgrade::waiting::Pair;
+use crate::upgrade::waiting::{Pair, Point};
 
 /// Besides the newest commands, it runs so many entries of each shape, so that a rare branch is tried.
 const OF_EACH_SHAPE: usize = 5;
@@ -47,7 +47,7 @@ pub(super) async fn run(
     match past.run(findings).await {
         Ok(Arrival::AtPresent) => {
             let last = LogId::new(Term(past.term_at(past.applied)), Index(past.applied));
-            Ok(Some(Pair { last, ..Pair::after(history, past.trials) }))
+            Ok(Some(Pair { trials: past.trials, at: Point { last, ..Point::before(history) } }))
         }
         outcome => {
             let [old, new] = past.trials;
@@ -130,14 +130,14 @@ impl Past<'_> {
             }
 
             self.repeat_to(index - 1).await?;
-            let History { entries, callers, present_level, .. } = self.history;
+            let History { entries, callers, level, .. } = self.history;
             let subject = Subject {
                 logged_at: index,
                 index,
                 entry: &entries[at],
                 caller: callers.of(index),
                 // The new version may use what the level of that entry has lacked, but will never run at it.
-                level: *present_level,
+                level: *level,
             };
             let migration = findings.compare(&self.trials, &subject).await;
 

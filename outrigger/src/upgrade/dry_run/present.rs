@@ -1,23 +1,21 @@
 //! The second half of a dry run: the workflows, the migrations and the waiting work meet the present data.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use protocol::level::Level;
 use protocol::machine::agenda::Event;
 use protocol::machine::entries::Entry;
 use protocol::machine::inspection::Unfit;
 use protocol::machine::tables::Invocation;
-use raft::consensus::LogId;
-use state_machine::machine::Callers;
+use state_machine::internal::Logged;
 
 use crate::os::output::print;
 use crate::upgrade::comparison::{Terms, show_new_warnings};
 use crate::upgrade::findings::{Findings, Subject};
-use crate::upgrade::history::{History, Recorded};
+use crate::upgrade::history::Recorded;
 use crate::upgrade::nodes::Change;
 use crate::upgrade::objection::Objection;
 use crate::upgrade::trial::Trial;
-use crate::upgrade::waiting::Pair;
+use crate::upgrade::waiting::{Pair, Point};
 use crate::upgrade::{proof, waiting};
 
 pub(super) struct Present<'a> {
@@ -39,19 +37,16 @@ impl Present<'_> {
         show_new_warnings(Some(old), new).await;
 
         // Before any entry, because its timers would let workflows move with the new code.
-        let proven = self.prove(new, pair.last, pair.level).await;
+        let proven = self.prove(new, pair.at).await;
         if proven.is_err() && !self.terms.is_forced {
             return proven;
         }
         let unfit = newly_unfit(old, new).await;
 
         // The next entry runs the migrations. The old version gets it, too, so that both stay at the same entry.
-        let has_migrations = new.awaits_migration().await.unwrap_or(false);
-        let began = Instant::now();
-        migrate(new, pair.last, pair.time_ms, pair.level).await?;
-        let migration_time = began.elapsed();
-        let is_old_able = migrate(old, pair.last, pair.time_ms, pair.level).await.is_ok();
-        pair.last.index = pair.last.index.next();
+        let migration_time = migrate(new, pair.at).await?;
+        let is_old_able = migrate(old, pair.at).await.is_ok();
+        pair.at.last.index = pair.at.last.index.next();
 
         self.compare(&pair, commands).await;
         self.compare_schedules(&pair).await;
@@ -59,36 +54,37 @@ impl Present<'_> {
             self.findings.comparison.first = first;
         }
         print(&self.findings.to_string());
-        if has_migrations {
-            print(&(waiting::migrations_work(migration_time) + "\n"));
-        }
+        show_migrations(migration_time);
 
         let broken_work = self.try_waiting_work(&pair, is_old_able).await;
         self.show_ends(new).await;
-        proven.and(self.decide(new, &unfit, &broken_work).await)
+        proven.and(self.decide(&unfit, &broken_work))
     }
 
     /// The old version cannot load the data, and the new one may be the repair for that.
     pub(super) async fn try_new_alone(
         mut self,
         new: &Trial,
-        now: &History,
+        mut at: Point,
         fault_of_old: &anyhow::Error,
     ) -> Result<(), Objection> {
         show_new_warnings(None, new).await;
-        print(&format!(
-            "Nothing is compared, because the old version {fault_of_old}\n{}",
-            waiting::NOT_TRIED
-        ));
+        print(&format!("Nothing is compared, because the old version {fault_of_old}\n"));
 
-        let proven = self.prove(new, now.start(), now.level).await;
-        migrate(new, now.start(), now.time_ms, now.level).await?;
+        let proven = self.prove(new, at).await;
+        if proven.is_err() && !self.terms.is_forced {
+            return proven;
+        }
+        show_migrations(migrate(new, at).await?);
+        at.last.index = at.last.index.next();
+
+        print(&Box::pin(waiting::try_alone(new, at, self.terms.limit)).await);
         self.show_ends(new).await;
         proven
     }
 
-    async fn prove(&self, new: &Trial, last: LogId, level: Level) -> Result<(), Objection> {
-        proof::run(new, self.change, (last.index.0, level), self.terms.is_forced).await
+    async fn prove(&self, new: &Trial, at: Point) -> Result<(), Objection> {
+        proof::run(new, self.change, at.last.index.0, self.terms.is_forced).await
     }
 
     /// Runs each command as the next entry, with both versions, and undoes it.
@@ -97,27 +93,27 @@ impl Present<'_> {
             // With its idempotency key, it would get its first answer without a run.
             let Ok(Invocation { name, args, .. }) = Invocation::parse(command) else { continue };
             let mut entry = Entry::with_command(format!("{name} {args}"));
-            entry.header.time_ms = pair.time_ms.max(1);
+            entry.header.time_ms = pair.at.time_ms.max(1);
 
             if !self.findings.goes_on(commands.len() - done) {
                 break;
             }
             let subject = Subject {
                 logged_at: *index,
-                index: pair.last.index.0 + 1,
+                index: pair.at.last.index.0 + 1,
                 entry: &entry,
                 caller: caller.as_deref(),
-                level: pair.level,
+                level: pair.at.level,
             };
             self.findings.compare(&pair.trials, &subject).await;
         }
     }
 
     async fn compare_schedules(&mut self, pair: &Pair) {
-        let entry = Entry::with_event(&Event::default(), pair.time_ms.max(1));
-        let index = pair.last.index.0 + 1;
+        let entry = Entry::with_event(&Event::default(), pair.at.time_ms.max(1));
+        let index = pair.at.last.index.0 + 1;
         let subject =
-            Subject { logged_at: index, index, entry: &entry, caller: None, level: pair.level };
+            Subject { logged_at: index, index, entry: &entry, caller: None, level: pair.at.level };
         self.findings.compare_schedules(&pair.trials, &subject).await;
     }
 
@@ -128,7 +124,7 @@ impl Present<'_> {
             return Vec::new();
         }
 
-        let (text, broken) = Box::pin(waiting::run(pair, true, self.terms.limit)).await;
+        let (text, broken) = Box::pin(pair.try_waiting(self.terms.limit)).await;
         print(&text);
         broken
     }
@@ -139,13 +135,8 @@ impl Present<'_> {
         print(&self.findings.ends_in_words());
     }
 
-    /// A failure ends each upgrade. What only breaks today's clients or waiting work ends it with the edition.
-    async fn decide(
-        &self,
-        new: &Trial,
-        unfit: &[Unfit],
-        broken_work: &[String],
-    ) -> Result<(), Objection> {
+    /// A failure ends each upgrade. So does what breaks today's clients or waiting work, unless an author has saved a file.
+    fn decide(&self, unfit: &[Unfit], broken_work: &[String]) -> Result<(), Objection> {
         let Findings { comparison, deeds, .. } = &self.findings;
         if let Some(objection) = comparison.objection() {
             return Err(objection);
@@ -155,9 +146,7 @@ impl Present<'_> {
 
         if let Some(effects) = deeds.rekeyed() {
             return Err(Objection::OtherKey(effects));
-        } else if let Some(objection) = self.findings.breaks(unfit, broken_work)
-            && new.has_edition().await
-        {
+        } else if let Some(objection) = self.findings.breaks(unfit, broken_work) {
             return Err(objection);
         }
         self.terms.admit(comparison.differences.different > 0 || deeds.has_difference())
@@ -183,13 +172,23 @@ async fn unfit_work(trial: &Trial) -> Vec<Unfit> {
     trial.inspect().await.ok().flatten().unwrap_or_default().unfit
 }
 
-/// Applies the entry after `last`, at which the migrations run.
-async fn migrate(trial: &Trial, last: LogId, time_ms: u64, level: Level) -> Result<(), Objection> {
-    let mut entry = Entry::with_event(&Event::default(), time_ms.max(1));
-    entry.header.term = last.term.0;
+/// Commits the next entry, at which the migrations run. Returns their time, if there were any.
+async fn migrate(trial: &Trial, at: Point) -> Result<Option<Duration>, Objection> {
+    let mut entry = Entry::with_event(&Event::default(), at.time_ms.max(1));
+    entry.header.term = at.last.term.0;
 
-    match trial.apply(last.index.0 + 1, &[entry], &Callers::default(), level).await {
-        Ok(_) => Ok(()),
+    let began = Instant::now();
+    match trial.commit(at.last.index.0 + 1, &entry, at.level).await {
+        Ok(run) => Ok(Logged::of(&run.writes).migrations.map(|_| began.elapsed())),
         Err(fault) => Err(Objection::Unusable(format!("fails on the present data:\n{fault}"))),
     }
+}
+
+fn show_migrations(time: Option<Duration>) {
+    let Some(time) = time else { return };
+    let seconds = time.as_secs_f64().max(0.1);
+    print(&format!(
+        "The migrations work on the present data. They will hold up writes for about {seconds:.1} s.\n\
+         They stay if you go back, so the old version must work with them.\n"
+    ));
 }

@@ -19,10 +19,10 @@ use serde_json::{Value, json};
 use super::migrated::{Kept, SLOW_START};
 use super::{export, test_connection};
 use crate::machine::{CommandResult, Effect, Entry, Event, MachineError, Position};
-use crate::tables::entries::{Fault, Tables};
+use crate::tables::entries::{Tables, Terms};
 use crate::tables::reads::Reader;
 use crate::tables::schema::Declaration;
-use crate::tables::sql::{Failure, Journal};
+use crate::tables::sql::Failure;
 use crate::tables::work::{
     Broken, End, MAX_LINE_BYTES, Remarks, Reply, Rules, Run, Said, error_reply, request, workflows,
 };
@@ -263,21 +263,28 @@ impl Simulation<'_> {
         Ok(CommandResult::Skipped)
     }
 
+    /// Does what the only node of a cluster does: runs the entry, and commits its writes.
     fn apply(&mut self, mut entry: Entry) -> Result<CommandResult, MachineError> {
         entry.header.time_ms = self.time_ms;
-        // As on a leader, so that the writes of a run have their limit.
-        self.tables.sql.journal.replace(Some(Journal::new(self.time_ms, self.tables.level)));
-        let applied = self.tables.apply(self.rules, &[entry]);
-        self.tables.sql.journal.take();
-        match applied {
-            Ok(mut results) => self.plan().map(|()| results.remove(0)),
-            Err(
-                Fault::Command { text: reason, .. }
-                | Fault::Program { reason, .. }
-                | Fault::Migration { reason, .. },
-            ) => Err(failed(reason)),
-            Err(Fault::Machine(error)) => Err(error),
-        }
+        let term = entry.header.term;
+        let terms = Terms {
+            rules: self.rules,
+            given_up: &[],
+            budget: LIMIT,
+            free_bytes: None,
+            // How many timers an entry fires must not depend on the speed of the test.
+            elapsed: &|| Duration::ZERO,
+            wants_deeds: false,
+        };
+        let (ran, _) = self.tables.run_once(terms, &[entry])?;
+        let run = ran.into_run().map_err(|setback| failed(setback.reason))?;
+
+        let repeated = self.tables.repeat(&run.repetition(term, self.tables.level))?;
+        assert_eq!(repeated.differs_at, None, "the tables commit their own open transaction");
+        self.plan()?;
+
+        // A test must not take a bug for a refusal.
+        run.failure().map_or_else(|| Ok(run.result()), |error| Err(failed(error)))
     }
 
     /// Wakes the workflows for which their entry had no time. A test must not depend on that limit.
@@ -303,14 +310,19 @@ impl Simulation<'_> {
         event.plan.is_some().then(|| self.apply(Entry::with_event(&event, 0))).transpose().map(drop)
     }
 
+    /// Carries out an order. Also after an error, the test learns what waits: the timers before a command that fails keep their writes.
     fn report(&mut self, order: &str) -> Result<Value, MachineError> {
-        let result = self.obey(serde_json::from_str(order).map_err(failed)?)?;
-        self.catch_up()?;
-        let (kind, bytes) = match &result {
-            CommandResult::Done(bytes) => ("value", &bytes[..]),
-            CommandResult::Refused(bytes) => ("refused", &bytes[..]),
-            CommandResult::Skipped => ("value", &b"null"[..]),
+        let result = self.obey(serde_json::from_str(order).map_err(failed)?);
+        let result = result.and_then(|result| self.catch_up().map(|()| result));
+        let (kind, outcome) = match result {
+            Ok(CommandResult::Done(bytes)) => ("value", String::from_utf8_lossy(&bytes).into()),
+            Ok(CommandResult::Refused(bytes)) => {
+                ("refused", String::from_utf8_lossy(&bytes).into())
+            }
+            Ok(CommandResult::Skipped) => ("value", "null".to_owned()),
+            Err(error) => ("error", error.to_string()),
         };
+
         let effects = self.tables.effects(Position::default(), usize::MAX)?;
         // As text, so that no number changes.
         let text = |it: &RawValue| it.get().to_owned();
@@ -325,7 +337,7 @@ impl Simulation<'_> {
         let effects: Vec<_> = effects.iter().map(describe).collect::<Result<_, MachineError>>()?;
         let failed = self.tables.timers(&Selection::first(0, MAX_LISTED))?.failed;
         Ok(
-            json!({kind: String::from_utf8_lossy(bytes), "effects": effects, "failed": failed, "time_ms": self.time_ms, "amounts": true}),
+            json!({kind: outcome, "effects": effects, "failed": failed, "time_ms": self.time_ms, "amounts": true}),
         )
     }
 }
