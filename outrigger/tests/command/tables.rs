@@ -61,6 +61,21 @@ fn manual_shows_the_whole_example_in_fifty_lines() {
     assert!(include_str!("../../../docs/reference/protocol.md").contains(EXAMPLE));
 }
 
+/// Found by use: a program that named no edition stored 0.30000000000000004.
+#[test]
+fn program_without_a_package_loses_no_cent() {
+    let Some(cluster) = is_installed("python3").then(Cluster::new) else { return };
+    let program = EXAMPLE.replace("count INTEGER", "count TEXT COLLATE decimal");
+    fs::create_dir_all(cluster.path("app")).unwrap();
+    fs::write(cluster.path("app/counts.py"), program).unwrap();
+    cluster.start(&["--nodes", "1", "--", "python3", &cluster.path("app/counts.py")]);
+
+    cluster.client(&["submit", r#"add {"name": "tea", "amount": {"decimal": "0.10"}}"#]);
+    cluster.client(&["submit", r#"add {"name": "tea", "amount": "0.20"}"#]);
+    assert_eq!(cluster.client(&["query", COUNT]).trim().trim_matches('"'), "0.30");
+    cluster.refuses(&["submit", r#"add {"name": "tea", "amount": 0.1}"#], "is a float");
+}
+
 #[test]
 fn tables_survive_a_killed_leader_and_an_exception_restarts_nothing() {
     let Some(cluster) = start("3") else { return };
@@ -128,10 +143,12 @@ fn new_migration_runs_only_with_its_version_and_only_if_the_data_allows_it() {
     cluster.control(&["kill", "1", "state-machine"]);
     assert_eq!(cluster.client(&["query", COUNT]), "1\n");
 
-    migrate(&cluster, "2.sql", "UPDATE counts SET count = 10 * count; CREATE TABLE u (id SERIAL)");
+    migrate(&cluster, "2.sql", "CREATE TABLE u (id SERIAL)");
+    cluster.refuses(&["upgrade"], "the migration 2.sql is refused: the type SERIAL");
+
+    migrate(&cluster, "2.sql", "UPDATE counts SET count = 10 * count");
     let told = cluster.control(&["upgrade"]);
     assert!(told.contains("They will hold up writes for about"), "{told}");
-    assert!(told.contains("warning: in the migration 2.sql, the type SERIAL"), "{told}");
     assert_eq!(cluster.client(&["query", COUNT]), "10\n");
     migrate(&cluster, "2.sql", "SELECT 1");
     cluster.refuses(&["upgrade"], "2.sql was edited");

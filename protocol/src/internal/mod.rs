@@ -37,9 +37,6 @@ pub struct ShownOverview {
 /// From this level on, a cluster with tables runs each command once, and keeps what it wrote in the log.
 pub const RESULTS_LEVEL: Level = 9;
 
-/// From this level on, the SQL that writes to tables may use full-text search, savepoints and further functions.
-pub const ORDINARY_SQL_LEVEL: Level = 10;
-
 /// From this level on, tables have workflows, and the id of an effect follows from its cause.
 pub const WORKFLOWS_LEVEL: Level = 12;
 

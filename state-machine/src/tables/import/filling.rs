@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use protocol::internal::EDITIONS_LEVEL;
 use protocol::internal::edits::{Part, Tally};
 use rusqlite::config::DbConfig;
 use rusqlite::{OptionalExtension, params};
@@ -82,7 +81,7 @@ fn definition(create: &str, table: &str) -> String {
 }
 
 pub(super) fn begin(sql: &Sql, parts: &[Part]) -> Result<(), Failure> {
-    let sorts = sql.level.get() >= EDITIONS_LEVEL;
+    let sorts = sql.semantics().defers_indexes;
     for shape in empty_tables(sql, parts)? {
         let (name, stage) = (&shape.name, quoted(&twin(&shape.name)));
         let create = |db: &rusqlite::Connection| {
@@ -132,10 +131,10 @@ fn counter(sql: &Sql, table: &str) -> rusqlite::Result<Option<i64>> {
 
 fn count_to(sql: &Sql, table: &str, count: i64) -> rusqlite::Result<()> {
     // A migration can have written the count as a text, which `max` would put above all numbers.
-    let update = if sql.level.get() < EDITIONS_LEVEL {
-        "UPDATE main.sqlite_sequence SET seq = max(seq, ?2) WHERE name = ?1"
-    } else {
+    let update = if sql.semantics().casts_counters {
         "UPDATE main.sqlite_sequence SET seq = max(ifnull(CAST(seq AS INTEGER), 0), ?2) WHERE name = ?1"
+    } else {
+        "UPDATE main.sqlite_sequence SET seq = max(seq, ?2) WHERE name = ?1"
     };
     if sql.db.execute(update, params![table, count])? == 0 {
         sql.db.execute("INSERT INTO main.sqlite_sequence VALUES (?, ?)", params![table, count])?;

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 
-use protocol::internal::EDITIONS_LEVEL;
 use protocol::internal::edits::{Keys, Merge, Part, Taken, Tally};
 use rusqlite::config::DbConfig;
 use rusqlite::types::Value;
@@ -43,8 +42,8 @@ pub(crate) struct Staged {
     /// Places among the columns of the part.
     pub(crate) key: Vec<usize>,
     pub(crate) links: Vec<Link>,
-    /// From level 13 on, a table without a key can get new ids, a part can have generated columns, and a part can undo `SET DEFAULT`.
-    pub(crate) has_new_rules: bool,
+    /// See [`Semantics::merges_all_links`](crate::tables::sql::Semantics::merges_all_links).
+    merges_all_links: bool,
     /// The values that `ON DELETE SET DEFAULT` gives, by the place of their column.
     defaults: BTreeMap<usize, String>,
 }
@@ -157,13 +156,14 @@ impl Staged {
         let key = key.ok_or_else(|| rejected(format!("{name} had another key at that moment")))?;
         let links = sql.guarded(Mode::Node, |db| shape.links(db))?;
         let (stage, table) = (format!("{STAGE}{number}"), format!("main.{}", quoted(name)));
-        let (has_new_rules, mut defaults) = (sql.level.get() >= EDITIONS_LEVEL, BTreeMap::new());
-        let resets = |it: &&Link| has_new_rules && part.relinks && it.on_delete == "SET DEFAULT";
+        let merges_all_links = sql.semantics().merges_all_links;
+        let mut defaults = BTreeMap::new();
+        let resets = |it: &&Link| merges_all_links && part.relinks && it.on_delete == "SET DEFAULT";
         for column in links.iter().filter(resets).flat_map(|it| &it.from) {
             let default = sql.guarded(Mode::Node, |db| shape.default_of(db, column))?;
             defaults.extend(position(&part.columns, column).map(|place| (place, default)));
         }
-        Ok(Self { part: part.clone(), stage, shape, table, key, links, has_new_rules, defaults })
+        Ok(Self { part: part.clone(), stage, shape, table, key, links, merges_all_links, defaults })
     }
 
     /// Its columns compare as those of the table do, so that a row finds its parent there.
@@ -197,7 +197,8 @@ impl Staged {
     /// Whether SQLite gives the ids of its table out again. An id that is also a foreign key follows its parent.
     pub(crate) fn has_reused_ids(&self) -> bool {
         let is_link = |it: &Link| self.places(&it.from).is_some_and(|from| from == self.key);
-        let reuses_ids = self.shape.reuses_ids() || self.has_new_rules && self.shape.key == [ROWID];
+        let reuses_ids =
+            self.shape.reuses_ids() || self.merges_all_links && self.shape.key == [ROWID];
         !self.part.relinks && reuses_ids && !self.links.iter().any(is_link)
     }
 
@@ -322,7 +323,7 @@ impl Staged {
         let Self { stage, table, part, shape, .. } = self;
         // A generated column is among the rows only so that a child finds its parent.
         let is_stored = |it: &usize| {
-            !self.has_new_rules || position(&shape.computed, &part.columns[*it]).is_none()
+            !self.merges_all_links || position(&shape.computed, &part.columns[*it]).is_none()
         };
         let stored: Vec<_> = (0..part.columns.len()).filter(is_stored).collect();
         let names: Vec<_> = stored.iter().map(|it| part.columns[*it].clone()).collect();

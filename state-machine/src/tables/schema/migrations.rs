@@ -25,7 +25,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use protocol::{internal::EDITIONS_LEVEL, level};
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags, params};
 use tracing::warn;
@@ -35,9 +34,8 @@ use super::CheckedMigrations;
 use super::declaration::{Declaration, Stray};
 use crate::machine::MachineError;
 use crate::tables::import;
-use crate::tables::sql::amounts::{Trap, traps_in};
+use crate::tables::sql::disk::file_of;
 use crate::tables::sql::{Failure, MAX_VALUE_BYTES, Migration, Mode, Sql, advice, failure};
-use crate::tables::sql::{disk::file_of, tokens};
 
 /// For `state-machine`: its cluster has had the checks of migrations from its beginning.
 pub const CHECKED_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_CHECKED_MIGRATIONS";
@@ -82,7 +80,7 @@ pub(crate) struct Pending<'a> {
     checked: &'a [Migration],
     /// So many of the first run with their down sections, as they did in earlier releases.
     whole: usize,
-    /// Whether a trap among the amounts refuses a checked migration. Otherwise it is a warning.
+    /// Whether a trap among the amounts refuses a checked migration. Before its entry is known, it can only be a warning.
     is_strict: bool,
 }
 
@@ -136,7 +134,7 @@ pub(crate) fn run_pending<'a>(
     checked_migrations: CheckedMigrations,
 ) -> Result<Vec<&'a Migration>, MachineError> {
     let is_new =
-        checked_migrations == CheckedMigrations::ByLevel && sql.level.get() >= level::SOUND_TABLES;
+        checked_migrations == CheckedMigrations::ByLevel && sql.semantics().checks_migrations;
     let is_first = count_done(&sql.db).map_err(failure(DOING))? == 0;
     // Later, the version store knows which strays an upgrade adds.
     if is_new && is_first {
@@ -145,11 +143,9 @@ pub(crate) fn run_pending<'a>(
     let mut pending =
         Pending::of(sql, declaration, if is_new { 0 } else { checked_migrations.unchecked() })?;
     // Only here is the level certain. A node that starts may have to repeat what an earlier release has admitted.
-    // And a program without the edition may have run its first migrations with an earlier release, in another cluster.
-    let has_edition = declaration.edition.is_some();
-    if sql.level.get() >= EDITIONS_LEVEL && (has_edition || !is_first) {
-        pending.checked.iter().try_for_each(|it| refuse_traps(it, has_edition))?;
-        pending.is_strict = has_edition;
+    if sql.semantics().refuses_traps {
+        pending.checked.iter().try_for_each(refuse_traps)?;
+        pending.is_strict = true;
     }
     pending.apply(Some(LIMIT))?;
     Ok(pending.all().collect())
@@ -179,7 +175,7 @@ fn count_vouched(migrations: &[Migration]) -> usize {
 
 /// Returns how many of these new migrations run with their down sections. Each copy gets the same number.
 fn count_whole(sql: &Sql, pending: &[Migration]) -> usize {
-    if sql.is_ordinary(Mode::Migration) { count_vouched(pending) } else { pending.len() }
+    if sql.semantics().is_ordinary { count_vouched(pending) } else { pending.len() }
 }
 
 /// Returns the part of a text that runs.
@@ -191,18 +187,9 @@ fn refuse_strays(declaration: &Declaration) -> Result<(), MachineError> {
     declaration.strays().first().map_or(Ok(()), |it| Err(MachineError::Program(it.to_string())))
 }
 
-/// A wrong comparison of amounts is refused for each program. With the edition, so is all that would get a warning.
-fn refuse_traps(
-    Migration { name, sql }: &Migration,
-    has_edition: bool,
-) -> Result<(), MachineError> {
-    let text = running(sql, false);
-    let is_wrong = |trap| if let Trap::Wrong(why) = trap { Some(why) } else { None };
-    let reasons: Vec<_> = if has_edition {
-        advice::for_migration(&text)
-    } else {
-        tokens::statements(&text).flat_map(traps_in).filter_map(is_wrong).collect()
-    };
+/// Refuses what is wrong or inexact for amounts, and the habits of other databases, as far as the text tells.
+fn refuse_traps(Migration { name, sql }: &Migration) -> Result<(), MachineError> {
+    let reasons = advice::for_migration(&running(sql, false));
     let reasons = &reasons[..reasons.len().min(MAX_REASONS)];
     if reasons.is_empty() { Ok(()) } else { Err(refusal(name, &reasons.join("; "))) }
 }
@@ -390,7 +377,7 @@ impl<'a> Pending<'a> {
         import::abandon(sql)?;
         let own = own_names(sql)?;
         let rows = rows::Before::these(sql, self.all())?;
-        if sql.is_ordinary(Mode::Migration) {
+        if sql.semantics().is_ordinary {
             statements::drop_temporary(sql)?;
             // The guard must see each statement again, because a view or a trigger can have changed.
             sql.db.flush_prepared_statement_cache();
@@ -480,10 +467,10 @@ fn run(
     };
     match note(&text) {
         Err(error) if error.sqlite_error_code() == Some(ErrorCode::TooBig) => {
-            if sql.has_old_rules() {
-                let (most, level) = (MAX_VALUE_BYTES >> 20, level::SOUND_TABLES);
+            if !sql.semantics().summarizes_long_migrations {
+                let most = MAX_VALUE_BYTES >> 20;
                 return Err(Stop::Other(MachineError::Program(format!(
-                    "the migration {name} has more than {most} MiB, which needs level {level}: upgrade all nodes"
+                    "the migration {name} has more than {most} MiB"
                 ))));
             }
             note(&summary(&text))?

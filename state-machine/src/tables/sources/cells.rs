@@ -409,7 +409,7 @@ impl Reading {
             // With six digits, it comes from a program. Only the user knows whether that is the present program.
             if kind == Kind::Moment
                 && !self.has_chosen_times
-                && Times::Rfc3339.moment(moment) == cell
+                && Times::Sqlalchemy.moment(moment) == cell
                 && times.moment(moment) != cell
             {
                 return Err(Unfit::Spelling.into());

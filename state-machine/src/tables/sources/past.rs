@@ -21,7 +21,6 @@ mod reused_ids;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::Path;
 
-use protocol::internal::EDITIONS_LEVEL;
 use protocol::internal::edits::{Merge, Part, Plan, Step, Taken, Tally};
 use rusqlite::params_from_iter;
 use rusqlite::types::Value;
@@ -34,8 +33,6 @@ use crate::tables::import::shape::{ROWID, Shape, listed, position};
 use crate::tables::schema::migrations;
 use crate::tables::sql::{Content, Mode, Sql, content_of, quoted};
 use crate::tables::tools::export::open_body;
-
-const NEEDS_LEVEL: &str = "needs level 13: upgrade all nodes, and release the level if you hold it";
 
 /// Which rows shall come back, and how.
 #[derive(Clone, Copy, Debug)]
@@ -81,10 +78,6 @@ impl ReturningRows {
     ) -> Result<Self, SourceError> {
         let (past, present) = (open_body(past)?, open_body(present)?);
         let (present, mut notes) = (ImportTrial::of(present)?.sql, Vec::new());
-        // The copy must follow the rules of its cluster.
-        if !present.has_editions() {
-            present.level.set(EDITIONS_LEVEL - 1);
-        }
         let migrated = Migrated::of((&past, &present), request, &mut notes)?;
         let (root, RowRequest { table, merge, .. }) = (&migrated.root, *request);
         if root.is_search && content_of(&root.create) != Content::Own {
@@ -140,10 +133,8 @@ impl ReturningRows {
             .column_names()
             .into_iter()
             .partition(|it| position(&now.column_names(), it).is_some());
-        if self.present.has_editions() {
-            let generated = cascades::generated_keys(&self.past.db, past)?;
-            columns.extend(generated.into_iter().filter(|it| now.computed.contains(it)));
-        }
+        let generated = cascades::generated_keys(&self.past.db, past)?;
+        columns.extend(generated.into_iter().filter(|it| now.computed.contains(it)));
         columns.retain(|it| {
             relinked.is_none_or(|from| position(from, it).or(position(&now.key, it)).is_some())
         });
@@ -160,10 +151,6 @@ impl ReturningRows {
             ));
         }
         let staged = Staged::of(&self.present, self.staged.len(), &part)?;
-        if self.merge.taken == Taken::Renumber && now.key == [ROWID] && !staged.has_new_rules {
-            self.notes
-                .push(format!("--new-ids for {}, which has no key, {NEEDS_LEVEL}", part.table));
-        }
         staged.create(&self.present)?;
         self.staged.push(staged);
         Ok(Some(self.staged.len() - 1))
@@ -202,9 +189,6 @@ impl ReturningRows {
         let (parent, relinks) = (&self.staged[parent], link.on_delete != "CASCADE");
         let has_key = parent.places(&link.to).is_some();
         let why = match columns {
-            _ if !parent.has_new_rules && (!has_key || link.on_delete == "SET DEFAULT") => {
-                format!("that {NEEDS_LEVEL}")
-            }
             _ if relinks && link.from.iter().any(|it| position(&child.key, it).is_some()) => {
                 "it has changed their keys. Read the old rows with `outrigger as-of`".to_owned()
             }

@@ -79,7 +79,7 @@ pub(super) enum Unfit {
     #[error("is no JSON. Correct the value, or declare the column TEXT")]
     NoJson,
     #[error(
-        "is found only in the program's own spelling, which the schema and the file do not tell for certain. Add --times sqlalchemy if models write the table, or --times sqlite if plain SQL does, or --times rfc3339 if plain SQL does in a program with neither an edition nor times=\"sqlite\""
+        "is found only in the program's own spelling, which the schema and the file do not tell for certain. Add --times sqlalchemy if models write the table, or --times sqlite if plain SQL does"
     )]
     Spelling,
 }
@@ -154,7 +154,7 @@ impl Target {
         let note = if self.times == Times::Sqlalchemy {
             "times are stored as models write them, in the tables that SQLAlchemy has generated. If plain SQL writes them, add --times sqlite"
         } else {
-            "times are stored as plain SQL writes them. If SQLAlchemy writes them, add --times sqlalchemy. If the program has neither an edition nor times=\"sqlite\", add --times rfc3339"
+            "times are stored as plain SQL writes them. If SQLAlchemy writes them, add --times sqlalchemy"
         };
         (!self.is_in_doubt).then(|| note.to_owned())
     }

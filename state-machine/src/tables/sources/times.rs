@@ -15,8 +15,6 @@ pub(super) enum Times {
     Sqlite,
     /// 2024-12-31 13:05:00.000000, as models do
     Sqlalchemy,
-    /// 2024-12-31 13:05:00.000000Z, as plain SQL does in a program without an edition
-    Rfc3339,
 }
 
 /// A date or a time in the years 1 to 9999, which are those of Python.
@@ -124,10 +122,9 @@ fn with_digits(time: Time, least: usize) -> String {
 }
 
 impl Times {
-    pub(super) fn moment(self, Moment { at, has_zone, .. }: Moment) -> String {
+    pub(super) fn moment(self, Moment { at, .. }: Moment) -> String {
         let time = with_digits(at.time(), if self == Self::Sqlite { 0 } else { 6 });
-        let zone = if self == Self::Rfc3339 && has_zone { "Z" } else { "" };
-        format!("{} {time}{zone}", at.date())
+        format!("{} {time}", at.date())
     }
 
     pub(super) fn clock(self, time: Time) -> String {

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 use protocol::machine::failure::one_line;
 
-use super::amounts::{Trap, traps_in};
+use super::amounts::traps_in;
 use super::tokens::{Kind, Token, code, has_word, statements};
 use crate::mutex::locked;
 
@@ -194,9 +194,7 @@ fn in_definition(tokens: &[Token<'_>]) -> Option<String> {
 pub(crate) fn for_migration(sql: &str) -> Vec<String> {
     let mut found = Vec::new();
     for statement in statements(sql) {
-        found.extend(
-            traps_in(statement).into_iter().map(|(Trap::Wrong(it) | Trap::Doubtful(it))| it),
-        );
+        found.extend(traps_in(statement));
         let is_of_rows = code(statement).take(4).any(|it| it.is(&["INSERT", "REPLACE"]));
         // The rows of a dump would take long.
         if is_of_rows && !has_word(statement, "cast") {

@@ -20,12 +20,11 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protocol::internal::{AMOUNTS_LEVEL, EDITIONS_LEVEL};
 use sqlite3_parser::Bump;
 
 use self::catalog::{Catalog, makes_amounts, names_decimal};
 use self::reader::Reading;
-use self::rules::{Finding, Manner, shown};
+use self::rules::{FLOATS, Findings, Manner, shown};
 use self::source::{Source, parse, with_stack};
 pub(crate) use self::value::Parameter;
 use super::tokens::{Kind, code};
@@ -38,10 +37,6 @@ const CLOSE: [&str; 3] = [
     " AS TEXT)COLLATE decimal_or_text/**/)",
     " AS TEXT)||''/**/)",
 ];
-const FLOATS: &str = "SQLite computes with floats here, so a decimal amount is no longer exact. \
-                      Write decimal_add, decimal_sub, decimal_mul, decimal_div, decimal_sum or decimal_round, \
-                      or say that a float will do: CAST(… AS REAL)";
-const NEEDS_LEVEL: &str = "ordinary arithmetic on amounts needs level 14: upgrade all nodes, and release the level if you hold it";
 const UNREADABLE: &str = "this statement has amounts, and is nested too deeply or written too unusually to find their types. \
                           Divide it into simpler statements";
 const OF_ROWS: [&str; 7] = ["SELECT", "VALUES", "WITH", "INSERT", "REPLACE", "UPDATE", "DELETE"];
@@ -61,7 +56,7 @@ pub(super) struct Known {
 struct KnownStatement {
     /// Whether it has amounts even without a `Decimal` among its values.
     has_amounts: bool,
-    forms: BTreeMap<(Manner, Vec<Parameter>), Arc<Rewritten>>,
+    forms: BTreeMap<Vec<Parameter>, Arc<Rewritten>>,
     /// The form that has run last.
     last: Option<Arc<Rewritten>>,
 }
@@ -71,7 +66,7 @@ struct KnownStatement {
 pub(crate) struct Rewritten {
     /// `None` if the statement is right as it is.
     text: Option<String>,
-    findings: Vec<Finding>,
+    findings: Findings,
     /// The positions of the columns that ordinary arithmetic has made. SQLite would give numbers there.
     pub(super) computed: Vec<usize>,
     /// Why a program that does not ask for these columns must not get them.
@@ -83,13 +78,13 @@ impl Rewritten {
         this.and_then(|rewritten| rewritten.text.as_deref()).unwrap_or(written)
     }
 
-    fn of(statement: &str, catalog: &Catalog, given: &[Parameter], manner: Manner) -> Option<Self> {
+    fn of(statement: &str, catalog: &Catalog, given: &[Parameter]) -> Option<Self> {
         let arena = Bump::new();
         let source = Source::new(statement);
         let tree = parse(&arena, source.text())?;
         let written = reader::read(&tree, &source, catalog, given, Manner::AsWritten)?;
         let Reading { sql, columns, findings, computes_plainly } =
-            reader::read(&tree, &source, catalog, given, manner)?;
+            reader::read(&tree, &source, catalog, given, Manner::Exact)?;
 
         let computed: Vec<_> =
             (0..columns.len()).filter(|at| columns[*at].of.is_computed).collect();
@@ -113,16 +108,8 @@ pub(crate) fn column_name(name: &str) -> Cow<'_, str> {
     CLOSE.iter().fold(name.replace(OPEN, ""), |name, close| name.replace(close, "")).into()
 }
 
-/// What a statement of a migration does with amounts.
-pub(crate) enum Trap {
-    /// It gives wrong answers.
-    Wrong(String),
-    /// It is inexact, or is right only with some columns, or gives wrong answers to a statement that compares its result.
-    Doubtful(String),
-}
-
-/// Goes by the text alone, so it knows no column.
-pub(crate) fn traps_in(statement: &str) -> Vec<Trap> {
+/// Returns why a statement of a migration is wrong or inexact for amounts. It goes by the text alone, so it knows no column.
+pub(crate) fn traps_in(statement: &str) -> Vec<String> {
     if names_decimal(statement) { traps_with(statement, &Catalog::default()) } else { Vec::new() }
 }
 
@@ -142,24 +129,18 @@ fn has_only_literals(statement: &str) -> bool {
 }
 
 /// A statement that cannot be parsed has no traps. SQLite will tell what is wrong with it.
-fn traps_with(statement: &str, catalog: &Catalog) -> Vec<Trap> {
+fn traps_with(statement: &str, catalog: &Catalog) -> Vec<String> {
     let read = || {
         let arena = Bump::new();
         let source = Source::new(statement);
         let tree = parse(&arena, source.text())?;
-        Some(reader::read(&tree, &source, catalog, &[], Manner::AsWritten)?.findings)
+        Some(reader::read(&tree, &source, catalog, &[], Manner::AsWritten)?.findings.faults)
     };
     if has_only_literals(statement) {
         return Vec::new();
     }
 
-    let trap = |finding| match finding {
-        Finding::Wrong(why) => Some(Trap::Wrong(why)),
-        Finding::Doubtful(why) => Some(Trap::Doubtful(why)),
-        Finding::Float { is_plain } => is_plain.then(|| Trap::Doubtful(FLOATS.to_owned())),
-    };
-    let findings = with_stack(read).ok().flatten().flatten().unwrap_or_default();
-    findings.into_iter().filter_map(trap).collect()
+    with_stack(read).ok().flatten().flatten().unwrap_or_default()
 }
 
 impl Known {
@@ -208,22 +189,22 @@ impl Known {
         sql: &Sql,
         mode: Mode,
         statement: &str,
-        key: (Manner, Vec<Parameter>),
+        given: Vec<Parameter>,
     ) -> Result<Option<Arc<Rewritten>>, Failure> {
         let (Some(known), Some((_, catalog))) = (self.statements.get_mut(statement), &self.catalog)
         else {
             return Ok(None);
         };
-        if let Some(form) = known.forms.get(&key) {
+        if let Some(form) = known.forms.get(&given) {
             known.last = Some(Arc::clone(form));
             return Ok(known.last.clone());
         }
 
-        let numbered = parameters::by_number(statement, key.1.len());
-        if !sql.accepts(mode, &numbered, key.1.len())? {
+        let numbered = parameters::by_number(statement, given.len());
+        if !sql.accepts(mode, &numbered, given.len())? {
             return Ok(None);
         }
-        let rewritten = with_stack(|| Rewritten::of(&numbered, catalog, &key.1, key.0));
+        let rewritten = with_stack(|| Rewritten::of(&numbered, catalog, &given));
         let no_thread = |_| {
             Failure::Machine(rusqlite::Error::SqliteFailure(
                 rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_NOMEM),
@@ -231,13 +212,13 @@ impl Known {
             ))
         };
         let form = Arc::new(rewritten.map_err(no_thread)?.flatten().unwrap_or_else(|| Rewritten {
-            findings: vec![Finding::Doubtful(UNREADABLE.to_owned())],
+            findings: Findings { faults: vec![UNREADABLE.to_owned()], has_floats: false },
             ..Rewritten::default()
         }));
 
         self.bytes +=
-            key.1.len() + form.text.as_ref().map_or(0, String::len) + size_of::<Rewritten>();
-        known.forms.insert(key, Arc::clone(&form));
+            given.len() + form.text.as_ref().map_or(0, String::len) + size_of::<Rewritten>();
+        known.forms.insert(given, Arc::clone(&form));
         known.last = Some(form);
         Ok(known.last.clone())
     }
@@ -255,12 +236,9 @@ impl Sql {
             return Ok(Vec::new());
         }
 
-        let reasons = |traps: Vec<Trap>| {
-            traps.into_iter().map(|(Trap::Wrong(why) | Trap::Doubtful(why))| why)
-        };
-        let of_text: Vec<_> = reasons(traps_in(statement)).collect();
-        let mut new: Vec<_> =
-            reasons(traps_with(statement, catalog)).filter(|why| !of_text.contains(why)).collect();
+        let of_text = traps_in(statement);
+        let mut new = traps_with(statement, catalog);
+        new.retain(|why| !of_text.contains(why));
         new.dedup();
         Ok(new)
     }
@@ -288,12 +266,6 @@ impl Sql {
         }
     }
 
-    fn has_edition(&self) -> bool {
-        // Older tables lack the column.
-        let edition = self.own("SELECT 1 FROM outrigger_facts WHERE edition NOT NULL");
-        edition.and_then(|mut select| select.exists([])).unwrap_or(false)
-    }
-
     /// Returns what runs in place of a statement of a program or an operator. `given` describes its values.
     pub(crate) fn with_amounts(
         &self,
@@ -302,7 +274,7 @@ impl Sql {
         has_decimal: bool,
         given: impl FnOnce() -> Vec<Parameter>,
     ) -> Result<Option<Arc<Rewritten>>, Failure> {
-        if mode == Mode::Migration || !mode.has_rules_of(EDITIONS_LEVEL, self.level.get()) {
+        if mode == Mode::Migration || !self.semantics_in(mode).has_exact_amounts {
             return Ok(None);
         }
         let mut known = self.amounts.borrow_mut();
@@ -317,22 +289,15 @@ impl Sql {
             return Ok(None);
         }
 
-        let has_edition = self.has_edition();
-        let has_level = mode.has_rules_of(AMOUNTS_LEVEL, self.level.get());
-        let manner = if has_edition && has_level { Manner::Exact } else { Manner::Compared };
-        let rewritten = known.rewritten(self, mode, statement, (manner, given))?;
-
-        for finding in rewritten.iter().flat_map(|rewritten| &rewritten.findings) {
-            let (why, refusal) = match finding {
-                Finding::Wrong(why) | Finding::Doubtful(why) => (&**why, Some(&**why)),
-                Finding::Float { is_plain } => (FLOATS, is_plain.then_some(NEEDS_LEVEL)),
-            };
-            if let Some(refusal) = refusal.filter(|_| has_edition) {
-                return Err(rejected(refusal));
-            } else if mode != Mode::Operator {
-                advice::warn_once(&format!("in a statement of the program, {why}"));
-            }
+        let Some(rewritten) = known.rewritten(self, mode, statement, given)? else {
+            return Ok(None);
+        };
+        if let Some(why) = rewritten.findings.faults.first() {
+            return Err(rejected(why));
         }
-        Ok(rewritten)
+        if rewritten.findings.has_floats && mode != Mode::Operator {
+            advice::warn_once(&format!("in a statement of the program, {FLOATS}"));
+        }
+        Ok(Some(rewritten))
     }
 }

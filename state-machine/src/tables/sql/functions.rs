@@ -10,15 +10,14 @@ use std::borrow::Cow;
 use std::cell::{Cell, OnceCell};
 use std::sync::{Arc, Mutex};
 
-use protocol::internal::{AMOUNTS_LEVEL, EDITIONS_LEVEL, ORDINARY_SQL_LEVEL};
-use protocol::level::{Level, SOUND_TABLES};
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Error, ErrorCode, Result, params_from_iter};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(super) use self::decimal::is_number;
-use super::guard::{Guard, Mode, NEEDS_LEVEL};
+use super::guard::{Guard, Mode};
+use super::old_levels::Semantics;
 use super::values::MAX_VALUE_BYTES;
 use crate::mutex::locked;
 
@@ -47,20 +46,8 @@ const PURE: FunctionFlags = FunctionFlags::SQLITE_UTF8
     .union(FunctionFlags::SQLITE_INNOCUOUS)
     .union(FunctionFlags::SQLITE_DETERMINISTIC);
 
-/// The levels that have added pure functions, each with the error of a statement that uses one too early.
-const LEVELS: [(Level, &str); 3] = [
-    (ORDINARY_SQL_LEVEL, NEEDS_LEVEL),
-    (
-        EDITIONS_LEVEL,
-        "this SQL needs level 13: upgrade all nodes, and release the level if you hold it",
-    ),
-    (
-        AMOUNTS_LEVEL,
-        "this SQL needs level 14: upgrade all nodes, and release the level if you hold it",
-    ),
-];
 const OR_TEXT: &str = "decimal_or_text";
-/// The aggregates of level 14, each with whether it gives the mean.
+/// The aggregates of [`Group::Exact`], each with whether it gives the mean.
 const TOTALS: [(&str, bool); 2] = [("outrigger_sum", false), ("outrigger_avg", true)];
 /// Begins the error of a function that blames a value, and not the statement. The library passes on only the text of an error.
 const INVALID: &str = "invalid value: ";
@@ -81,60 +68,67 @@ fn pure(
     Pure { name, arguments, call: Box::new(call) }
 }
 
-fn pure_of(level: Level) -> Vec<Pure> {
-    if level == AMOUNTS_LEVEL {
-        return exact::all();
-    } else if level == EDITIONS_LEVEL {
-        return decimal::that_round().into_iter().chain(letters::all()).collect();
+/// Pure functions and collations that have come together. An older entry must fail at them, as it did on a node that lacked them.
+#[derive(Clone, Copy)]
+enum Group {
+    Ordinary,
+    Rounding,
+    Exact,
+}
+
+impl Group {
+    const ALL: [Self; 3] = [Self::Ordinary, Self::Rounding, Self::Exact];
+
+    fn exists_in(self, semantics: Semantics) -> bool {
+        match self {
+            Self::Ordinary => semantics.is_ordinary,
+            Self::Rounding => semantics.has_rounding_functions,
+            Self::Exact => semantics.has_exact_amounts,
+        }
     }
-    math::all().chain(decimal::all()).chain([regexp::function()]).collect()
+
+    fn scalars(self) -> Vec<Pure> {
+        match self {
+            Self::Ordinary => {
+                math::all().chain(decimal::all()).chain([regexp::function()]).collect()
+            }
+            Self::Rounding => decimal::that_round().into_iter().chain(letters::all()).collect(),
+            Self::Exact => exact::all(),
+        }
+    }
+
+    fn add(self, db: &Connection) -> Result<()> {
+        for Pure { name, arguments, call } in self.scalars() {
+            db.create_scalar_function(name, arguments, PURE, move |it| call(it))?;
+        }
+        match self {
+            Self::Ordinary => {
+                db.create_window_function("decimal_sum", 1, PURE, decimal::Sum)?;
+                db.create_collation("decimal", decimal::compare)
+            }
+            Self::Rounding => db.create_collation(OR_TEXT, decimal::compare_or_text),
+            Self::Exact => TOTALS.into_iter().try_for_each(|(name, is_mean)| {
+                db.create_window_function(name, 1, PURE, exact::Total { is_mean })
+            }),
+        }
+    }
+
+    fn remove(self, db: &Connection) -> Result<()> {
+        self.scalars().iter().try_for_each(|it| db.remove_function(it.name, it.arguments))?;
+        match self {
+            Self::Ordinary => {
+                db.remove_function("decimal_sum", 1)?;
+                db.remove_collation("decimal")
+            }
+            Self::Rounding => db.remove_collation(OR_TEXT),
+            Self::Exact => TOTALS.into_iter().try_for_each(|(name, _)| db.remove_function(name, 1)),
+        }
+    }
 }
 
 /// Each connection needs them, because a schema can use them.
 pub(crate) fn add_pure(db: &Connection) -> Result<()> {
-    LEVELS.iter().try_for_each(|(level, _)| add_those_of(*level, db))
-}
-
-fn add_those_of(level: Level, db: &Connection) -> Result<()> {
-    for Pure { name, arguments, call } in pure_of(level) {
-        db.create_scalar_function(name, arguments, PURE, move |it| call(it))?;
-    }
-    if level == AMOUNTS_LEVEL {
-        let add =
-            |(name, is_mean)| db.create_window_function(name, 1, PURE, exact::Total { is_mean });
-        return TOTALS.into_iter().try_for_each(add);
-    } else if level == EDITIONS_LEVEL {
-        return db.create_collation(OR_TEXT, decimal::compare_or_text);
-    }
-    db.create_window_function("decimal_sum", 1, PURE, decimal::Sum)?;
-    db.create_collation("decimal", decimal::compare)
-}
-
-fn remove_those_of(level: Level, db: &Connection) -> Result<()> {
-    pure_of(level).iter().try_for_each(|it| db.remove_function(it.name, it.arguments))?;
-    if level == AMOUNTS_LEVEL {
-        return TOTALS.into_iter().try_for_each(|(name, _)| db.remove_function(name, 1));
-    } else if level == EDITIONS_LEVEL {
-        return db.remove_collation(OR_TEXT);
-    }
-    db.remove_function("decimal_sum", 1)?;
-    db.remove_collation("decimal")
-}
-
-/// Returns what to say in place of an error of SQLite, if a function or a collation is missing which a later level has.
-pub(super) fn needed_level(error: &str, mode: Mode, now: Level) -> Option<&'static str> {
-    let name = error
-        .strip_prefix("no such function: ")
-        .or(error.strip_prefix("no such collation sequence: "))?;
-    let has_it = |level| {
-        let other = if level == EDITIONS_LEVEL { OR_TEXT } else { "decimal_sum" };
-        pure_of(level)
-            .iter()
-            .map(|it| it.name)
-            .chain([other])
-            .any(|it| it.eq_ignore_ascii_case(name))
-    };
-    LEVELS.iter().find(|it| !mode.has_rules_of(it.0, now) && has_it(it.0)).map(|it| it.1)
+    Group::ALL.into_iter().try_for_each(|group| group.add(db))
 }
 
 /// Returns the reason of an error that blames a value.
@@ -165,18 +159,18 @@ pub(crate) struct Functions {
     guard: Arc<Mutex<Guard>>,
     originals: Arc<Mutex<Originals>>,
     declared: Cell<Option<Manner>>,
-    /// For each of [`LEVELS`]. Below it, what writes must fail at its functions, as on a node that lacks them.
+    /// Whether the connection has each of [`Group::ALL`].
     has_pure: [Cell<bool>; 3],
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Manner {
-    /// Below level 8: like `Changing`, but some arguments that SQLite takes are errors.
+    /// For the oldest entries: like `Changing`, but some arguments that SQLite takes are errors.
     Old,
     /// For changes of the schema. No function is declared as deterministic, so no index can use one. A row with
     /// the text "now" would otherwise get another key each time.
     Changing,
-    /// The same from level 10 on. An index can use dates, because triggers of the node keep "now" out of it.
+    /// The same with ordinary SQL. An index can use dates, because triggers of the node keep "now" out of it.
     Dated,
     /// SQLite computes a call with constant arguments once for a statement, and not for each row.
     Constant,
@@ -204,23 +198,22 @@ impl Functions {
     }
 
     /// Call it before the SQL of a program. After a change, SQLite prepares all statements again.
-    pub(super) fn fit(&self, db: &Connection, mode: Mode, level: Level) -> Result<()> {
+    pub(super) fn fit(&self, db: &Connection, mode: Mode, semantics: Semantics) -> Result<()> {
         if mode == Mode::Node {
             return Ok(());
         }
-        let is_ordinary = mode.is_ordinary_at(level);
-        for ((first, _), has_them) in LEVELS.into_iter().zip(&self.has_pure) {
-            let is_due = mode.has_rules_of(first, level);
+        for (group, has_them) in Group::ALL.into_iter().zip(&self.has_pure) {
+            let is_due = group.exists_in(semantics);
             if has_them.get() != is_due {
-                if is_due { add_those_of(first, db) } else { remove_those_of(first, db) }?;
+                if is_due { group.add(db) } else { group.remove(db) }?;
                 has_them.set(is_due);
             }
         }
-        let manner = if level < SOUND_TABLES {
+        let manner = if !semantics.converts_arguments {
             Manner::Old
         } else if mode != Mode::Migration || locked(&self.guard).is_of_rows {
             Manner::Constant
-        } else if is_ordinary {
+        } else if semantics.is_ordinary {
             Manner::Dated
         } else {
             Manner::Changing
@@ -365,7 +358,7 @@ impl OfTime {
                 let text = originals.now(guard.time_ms)?;
                 values.push(ValueRef::from(now.get_or_init(|| text)));
             } else if place > times[0] && is(&["localtime", "utc"]) && !guard.may_vary() {
-                return Err(error(if guard.is_ordinary() {
+                return Err(error(if guard.semantics.is_ordinary {
                     "'localtime' and 'utc' depend on the machine, so a statement that writes cannot use them. Store times in UTC, and convert them in the program"
                 } else {
                     "'localtime' and 'utc' depend on the machine, so they are not allowed. All times are UTC"

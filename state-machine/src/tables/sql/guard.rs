@@ -1,6 +1,6 @@
 //! Refuses the SQL that lives outside of the database, or can differ between copies.
 //!
-//! This file has the rules of all levels. From level 10 on, and for all queries, those of [`ordinary`] come first.
+//! This file has the first rules, which the oldest entries still need. For all others, those of [`ordinary`] come first.
 
 mod migrated;
 mod ordinary;
@@ -10,13 +10,12 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use protocol::internal::{ORDINARY_SQL_LEVEL, RESULTS_LEVEL};
-use protocol::level::Level;
 use rusqlite::hooks::AuthAction;
 
 pub(crate) use self::migrated::{Migrated, TableChanges};
 use self::ordinary::Permission;
 use self::searching::Searching;
+use super::old_levels::Semantics;
 use super::secret::Secret;
 use super::tokens::code;
 
@@ -44,16 +43,6 @@ impl Mode {
     pub(crate) fn comment(self) -> &'static str {
         ["/*0*/", "/*1*/", "/*2*/", "/*3*/", "/*4*/", "/*5*/"][self as usize]
     }
-
-    /// Whether its statements have the rules of level 10. What only reads need not wait for the other nodes.
-    pub(super) fn is_ordinary_at(self, level: Level) -> bool {
-        self.has_rules_of(ORDINARY_SQL_LEVEL, level)
-    }
-
-    /// Whether its statements have the rules of the level `wanted` in a cluster at `level`.
-    pub(super) fn has_rules_of(self, wanted: Level, level: Level) -> bool {
-        level >= wanted || matches!(self, Self::Query | Self::Operator)
-    }
 }
 
 /// What SQLite's callbacks know about the running statement.
@@ -61,7 +50,7 @@ impl Mode {
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Guard {
     pub(super) mode: Mode,
-    pub(super) level: Level,
+    pub(super) semantics: Semantics,
     pub(crate) deadline: Option<Instant>,
     pub(crate) index: u64,
     pub(crate) time_ms: u64,
@@ -141,13 +130,9 @@ impl Guard {
         }
     }
 
-    pub(super) fn is_ordinary(&self) -> bool {
-        self.mode.is_ordinary_at(self.level)
-    }
-
     /// Whether the running statement may use what differs between copies.
     pub(super) fn may_vary(&self) -> bool {
-        self.phase == Phase::Reading && self.is_ordinary()
+        self.phase == Phase::Reading && self.semantics.is_ordinary
     }
 
     /// Call it when a statement is prepared. Returns why it must not run.
@@ -169,15 +154,10 @@ impl Guard {
         let is_checked = self.mode == Mode::Migration && self.is_checked;
         let of_all_levels = denial(self.mode, action)
             .or_else(|| of_checked_migration(action).filter(|_| is_checked));
-        let permission = self.permission(action);
-        if !self.is_ordinary() {
-            // Where each copy runs a command, the text of an error can be a part of its result.
-            let may_tell = self.level >= RESULTS_LEVEL || self.mode == Mode::Migration;
-            let comes_later =
-                may_tell && permission.is_some_and(|it| !matches!(it, Permission::Refused(_)));
-            return of_all_levels.map(|it| if comes_later { NEEDS_LEVEL } else { it });
+        if !self.semantics.is_ordinary {
+            return of_all_levels;
         }
-        match permission {
+        match self.permission(action) {
             None => of_all_levels,
             Some(Permission::Allowed) => None,
             Some(Permission::Refused(why)) => Some(why),
@@ -207,8 +187,6 @@ pub(crate) fn denial_of_joins(mode: Mode, text: &str) -> Option<&'static str> {
 }
 
 const KEYS: &str = "outrigger_keys";
-pub(crate) const NEEDS_LEVEL: &str =
-    "this SQL needs level 10: upgrade all nodes, and release the level if you hold it";
 const TRANSACTION: &str = "BEGIN, COMMIT, ROLLBACK and SAVEPOINT are not allowed: the node runs each \
                            command, and the migrations, in one transaction";
 const PRAGMA: &str =

@@ -2,6 +2,7 @@
 //!
 //! `guard`, `functions`, `secret`, `values` and `parameters` make a statement do the same on all copies, and `writes` notes it
 //! for them. `amounts` makes it exact for decimals. `tokens` reads its text, `advice` corrects the SQL of other databases, and `alarm` and `disk` set its limits.
+//! `old_levels` says which rules a stored entry has had.
 
 pub(super) mod advice;
 mod alarm;
@@ -12,6 +13,7 @@ mod fixed_dates;
 pub(super) mod functions;
 mod guard;
 pub(super) mod live;
+mod old_levels;
 pub(super) mod parameters;
 mod savepoints;
 mod schema;
@@ -28,7 +30,6 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use protocol::internal::{EDITIONS_LEVEL, RESULTS_LEVEL};
 use protocol::level::{self, Level};
 use rusqlite::config::DbConfig;
 use rusqlite::hooks::{Action, AuthContext, Authorization};
@@ -47,9 +48,8 @@ use self::counters::SameRowid;
 pub(super) use self::disk::{FILE, free_bytes};
 use self::functions::Functions;
 use self::guard::{Guard, Phase};
-pub(super) use self::guard::{
-    Migrated, Mode, NEEDS_LEVEL, TableChanges, denial_of_joins, is_reserved,
-};
+pub(super) use self::guard::{Migrated, Mode, TableChanges, denial_of_joins, is_reserved};
+pub(super) use self::old_levels::Semantics;
 use self::savepoints::Savepoints;
 use self::schema::Schema;
 pub(super) use self::secret::Secret;
@@ -273,13 +273,17 @@ impl Sql {
         })
     }
 
-    /// Whether statements follow the rules of the levels below 8, which old entries need.
-    pub(super) fn has_old_rules(&self) -> bool {
-        self.level.get() < level::SOUND_TABLES
+    /// Returns the rules of the entry that is applied.
+    pub(super) fn semantics(&self) -> Semantics {
+        Semantics::of(self.level.get())
     }
 
-    pub(super) fn is_ordinary(&self, mode: Mode) -> bool {
-        mode.is_ordinary_at(self.level.get())
+    /// No log has the statements that only read, so they never need old rules.
+    fn semantics_in(&self, mode: Mode) -> Semantics {
+        match mode {
+            Mode::Query | Mode::Operator => Semantics::PRESENT,
+            Mode::Node | Mode::Command | Mode::Migration | Mode::Bookkeeping => self.semantics(),
+        }
     }
 
     pub(super) fn reverse_rows(&self) -> rusqlite::Result<()> {
@@ -343,14 +347,15 @@ impl Sql {
         mode: Mode,
         work: impl FnOnce(&Connection) -> rusqlite::Result<T>,
     ) -> Result<T, Failure> {
-        self.functions.fit(&self.db, mode, self.level.get()).map_err(Failure::Machine)?;
-        if self.guard().level != self.level.get() {
+        let semantics = self.semantics_in(mode);
+        self.functions.fit(&self.db, mode, semantics).map_err(Failure::Machine)?;
+        if self.guard().semantics != semantics {
             // The guard sees a statement only when it is prepared, and another level has other rules.
             self.db.flush_prepared_statement_cache();
         }
         let deadline = {
             let mut guard = self.guard();
-            (guard.mode, guard.level, guard.phase) = (mode, self.level.get(), Phase::Unseen);
+            (guard.mode, guard.semantics, guard.phase) = (mode, semantics, Phase::Unseen);
             guard.deadline.filter(|_| mode != Mode::Node)
         };
         let alarm = deadline.map(|at| Alarm::set(&self.interrupt, at));
@@ -400,9 +405,6 @@ impl Sql {
                     Failure::Rejected { kind: CONSTRAINT, code, detail }
                 }
                 other => {
-                    let may_tell = mode == Mode::Migration || self.level.get() >= RESULTS_LEVEL;
-                    let later = functions::needed_level(&detail, mode, self.level.get());
-                    let denial = denial.or(later.filter(|_| may_tell));
                     let (code, detail) =
                         (other.map_or(0, |it| it.1), denial.map_or(detail, str::to_owned));
                     Failure::Rejected { kind: OTHER, code, detail }
@@ -431,10 +433,10 @@ impl Sql {
     /// Whether AUTOINCREMENT has seen the largest rowid, even in a row that was not inserted.
     pub(super) fn has_counted_all(&self) -> rusqlite::Result<bool> {
         // SQLite reads a text in this table as a number, but a comparison puts it above all numbers.
-        let select = if self.level.get() < EDITIONS_LEVEL {
-            "SELECT 1 FROM main.sqlite_sequence WHERE seq >= 9223372036854775807"
-        } else {
+        let select = if self.semantics().casts_counters {
             "SELECT 1 FROM main.sqlite_sequence WHERE CAST(seq AS INTEGER) = 9223372036854775807"
+        } else {
+            "SELECT 1 FROM main.sqlite_sequence WHERE seq >= 9223372036854775807"
         };
         Ok(self.schema.get().counts && self.own(select)?.exists([])?)
     }
@@ -466,7 +468,7 @@ impl Sql {
             })
         };
         let values = (1..).zip(given).map(convert).collect::<Result<Vec<Value>, _>>()?;
-        let is_ordinary = self.is_ordinary(mode);
+        let is_ordinary = self.semantics_in(mode).is_ordinary;
         let has_many = text.matches(';').count() > MAX_SEMICOLONS
             && (!is_ordinary || code(text).filter(|it| it.is(&[";"])).count() > MAX_SEMICOLONS);
         if text.contains('\0') || has_many {
@@ -542,12 +544,16 @@ impl Sql {
         let names_last =
             || text.contains("9223372036854775807") || values.contains(&Value::Integer(i64::MAX));
         self.names_last_rowid.set(self.schema.get().counts && names_last());
-        let (has_old_rules, is_ordinary) = (self.has_old_rules(), self.is_ordinary(mode));
+        let Semantics { is_ordinary, numbers_parameters, undoes_rejected_writes, .. } =
+            self.semantics_in(mode);
         let has_counters = is_ordinary && mode == Mode::Command;
         let counters = has_counters.then(|| self.show_counters(text)).transpose();
         let counters = counters.map_err(Failure::Machine)?.unwrap_or_default();
-        let numbered =
-            if has_old_rules { Cow::from(text) } else { parameters::by_number(text, values.len()) };
+        let numbered = if numbers_parameters {
+            parameters::by_number(text, values.len())
+        } else {
+            Cow::from(text)
+        };
         let (mut can_write, mut has_savepoint, before) = (false, false, self.db.total_changes());
         let (mut changes, mut is_new) = (0, false);
         // The guard sees a statement only when it is prepared. So each mode has its own in the cache.
@@ -571,7 +577,10 @@ impl Sql {
                 return Ok(Err(rejected(why)));
             }
             // RETURNING makes all its changes before the first row, and we may reject a row.
-            if !has_old_rules && mode == Mode::Command && can_write && statement.column_count() > 0
+            if undoes_rejected_writes
+                && mode == Mode::Command
+                && can_write
+                && statement.column_count() > 0
             {
                 self.guard().mode = Mode::Node;
                 self.order("SAVEPOINT statement")?;

@@ -34,9 +34,9 @@ fn migration_that_fails_on_the_data_changes_nothing_and_its_version_takes_no_sna
         ("SELECT 1; SELEC 2", "syntax error (its statement 2)"),
         ("DELETE FROM t", "a row of child refers"),
         ("CREATE INDEX i ON t (date(v))", "non-deterministic"),
-        ("BEGIN", "needs level 10"),
+        ("BEGIN", "are not allowed"),
         ("ALTER TABLE t ADD w AS (json(v || '{'))", "malformed JSON"),
-        ("CREATE TRIGGER temp.x AFTER INSERT ON t BEGIN SELECT 1; END", "needs level 10"),
+        ("CREATE TRIGGER temp.x AFTER INSERT ON t BEGIN SELECT 1; END", "are not allowed"),
         ("ALTER TABLE t RENAME TO outrigger_t", "belongs to the node"),
         ("DROP TABLE outrigger_work", "belong to the node"),
     ] {

@@ -1,6 +1,6 @@
 //! The SQL of level 10. A leader runs each statement, and a copy without a program must get the same tables.
 
-use protocol::internal::{RESULTS_LEVEL, WORKFLOWS_LEVEL};
+use protocol::internal::WORKFLOWS_LEVEL;
 
 use super::running_once::{commit, commit_on_all, copy, results, run};
 use super::*;
@@ -180,28 +180,6 @@ fn what_stays_refused_says_what_to_write() {
 }
 
 #[test]
-fn new_sql_that_writes_waits_for_the_level() {
-    let mut pair = Pair::at(RESULTS_LEVEL, "");
-    for sql in [
-        "INSERT INTO t (v) VALUES (floor(1.5))",
-        "INSERT INTO t (v) VALUES (last_insert_rowid())",
-        "DELETE FROM t WHERE v = '1' COLLATE decimal",
-        "SAVEPOINT a",
-    ] {
-        assert!(pair.run(&[sql]).contains("needs level 10"), "{sql}: {}", pair.run(&[sql]));
-    }
-    assert_eq!(pair.leader.query(&call(json!(["SELECT floor(1.5)"]))), "[[1.0]]");
-    pair.leader.tables.note_level(level::KNOWN);
-    assert_eq!(pair.run(&["INSERT INTO t (v) VALUES (floor(1.5)) RETURNING v"]), "[[1.0]]");
-
-    for migration in [SEARCH, "BEGIN; COMMIT", "CREATE TABLE m (price TEXT COLLATE decimal)"] {
-        let ran = run(&mut Pair::at(RESULTS_LEVEL, migration).leader, &[json!([])]);
-        let reason = ran.setback.unwrap().reason;
-        assert!(reason.contains("needs level 10"), "{migration}: {reason}");
-    }
-}
-
-#[test]
 fn savepoint_undoes_rows_timers_and_effects_and_leaves_no_write() {
     let mut pair = Pair::new("");
     let asks = json!([
@@ -342,7 +320,7 @@ fn statement_on_the_schema_that_does_nothing_changes_no_rows() {
 fn snapshot_and_comparison_take_a_schema_with_the_new_functions() {
     let mut pair = Pair::new(
         "CREATE TABLE m (price TEXT COLLATE decimal UNIQUE CHECK (price REGEXP '^[0-9.]+$'),
-                         gross NOT NULL AS (decimal_mul(price, '1.19')), root NOT NULL AS (sqrt(price)))",
+                         gross NOT NULL AS (decimal_mul(price, '1.19')), root NOT NULL AS (sqrt(CAST(price AS REAL))))",
     );
     pair.run(&["INSERT INTO m VALUES ('100'), ('9.99'), ('20.5')"]);
     assert!(pair.run(&["INSERT INTO m VALUES ('100.00')"]).contains("UNIQUE"));
@@ -446,23 +424,16 @@ fn reader_cannot_write_a_table_that_is_named_like_a_part_of_a_search() {
     assert!(read(&pair.leader, insert).contains("--write"));
 }
 
-/// Found from outside: no table took a row.
 #[test]
-fn copy_repeats_exact_arithmetic_on_amounts_from_level_14_on() {
+fn copy_repeats_exact_arithmetic_on_amounts() {
     let table = "CREATE TABLE m (x TEXT COLLATE decimal); INSERT INTO m VALUES ('0.10'), ('0.20')";
-    let migrations = json!([{"name": "m1", "sql": table}]);
-    let tables = json!({"migrations": migrations, "commands": {"run": {}}, "edition": 2027});
-    let mut pair = Pair { leader: Node::new(), copy: copy() };
-    pair.leader.tables.serve(Arc::new(Declaration::read(None, &tables).unwrap())).unwrap();
-
+    let mut pair = Pair::new(table);
     let update =
         "UPDATE m SET x = (SELECT avg(x) FROM m) * 2 WHERE x - 0.1 > 0 RETURNING round(x, 2)";
-    pair.leader.tables.note_level(13);
-    assert!(pair.run(&[update]).contains("needs level 14"));
-    pair.leader.tables.note_level(14);
     assert_eq!(pair.run(&[update]), r#"[["0.30"]]"#);
 }
 
+/// Found from outside: no table took a row.
 #[test]
 fn first_id_in_quotes_is_a_number_from_level_13_on() {
     let counted = "CREATE TABLE a (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO sqlite_sequence VALUES ('a', '1000')";

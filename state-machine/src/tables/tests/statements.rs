@@ -51,10 +51,14 @@ fn parameter_gets_the_value_with_its_number() {
         ("$1, $3", &[1, 2], "[1,2]", "[1,2]"),
         (":b, :a, '12:00'", &[1, 2], "[1,2,", "[1,2,"),
     ] {
-        for (node, expected) in [(&mut node, now), (&mut old, before)] {
-            let answer = select(node, &format!("SELECT {list}"), values);
-            assert!(answer.contains(expected), "{list} at level {}: {answer}", node.tables.level);
-        }
+        let sql = format!("SELECT {list}");
+        let answer = select(&mut node, &sql, values);
+        assert!(answer.contains(now), "{list}: {answer}");
+
+        let asks = json!([{"sql": sql, "values": values}]);
+        let old_answer = old.run(asks.clone());
+        assert!(old_answer.contains(before), "{list} in an old entry: {old_answer}");
+        assert_eq!(old.query(&call(asks)), answer, "a query has no old rules");
     }
 }
 
@@ -68,7 +72,7 @@ fn functions_take_the_arguments_that_those_of_sqlite_take() {
         let sql = format!("SELECT {call}");
         let expected: u32 = plain.query_one(&sql, [], |row| row.get(0)).unwrap();
         assert_eq!(select(&mut node, &sql, &[]), format!("[[{expected}]]"), "{call}");
-        assert!(select(&mut old, &sql, &[]).contains("SqlError"), "{call}");
+        assert!(old.run(json!([sql])).contains("SqlError"), "{call}");
     }
     let many = format!("SELECT date('now'{})", ", '+1 day'".repeat(9));
     assert_eq!(select(&mut node, &many, &[]), r#"[["2026-01-10"]]"#);
@@ -76,22 +80,34 @@ fn functions_take_the_arguments_that_those_of_sqlite_take() {
 
 #[test]
 fn time_of_the_entry_is_computed_once_for_a_statement_and_again_for_the_next() {
-    let mut node = old_node();
-    for (level, is_once) in [(level::SOUND_TABLES - 1, false), (level::SOUND_TABLES, true)] {
-        node.tables.level = level;
-        node.run(json!([]));
-        for value in ["datetime('now', '-1 day')", "CURRENT_TIMESTAMP", "entry_caller()"] {
-            let explain =
-                json!({"sql": format!("EXPLAIN SELECT 1 FROM child WHERE parent < {value}")});
-            let instructions = node.query(&format!("outrigger.sql {explain}"));
-            assert_eq!(instructions.contains(r#""Once""#), is_once, "{value}: {instructions}");
-        }
+    let mut node = Node::new();
+    node.run(json!([]));
+    for value in ["datetime('now', '-1 day')", "CURRENT_TIMESTAMP", "entry_caller()"] {
+        let explain = json!({"sql": format!("EXPLAIN SELECT 1 FROM child WHERE parent < {value}")});
+        let instructions = node.query(&format!("outrigger.sql {explain}"));
+        assert!(instructions.contains(r#""Once""#), "{value}: {instructions}");
     }
     let now =
         format!("{COUNT} LIMIT 9) SELECT time(), entry_index(), count(DISTINCT random()) FROM n");
-    assert_eq!(select(&mut node, &now, &[]), r#"[["12:00:00",3,9]]"#);
+    assert_eq!(select(&mut node, &now, &[]), r#"[["12:00:00",2,9]]"#);
     node.time_ms += 1000;
-    assert_eq!(select(&mut node, &now, &[]), r#"[["12:00:01",4,9]]"#);
+    assert_eq!(select(&mut node, &now, &[]), r#"[["12:00:01",3,9]]"#);
+}
+
+/// Marks have checked the results of these entries, and an error can be a part of a result.
+#[test]
+fn old_entry_fails_at_later_sql_with_the_words_of_its_release() {
+    let mut old = old_node();
+    for (sql, error) in [
+        ("INSERT INTO t (v) VALUES (floor(1.5))", "no such function: floor"),
+        ("INSERT INTO t (v) VALUES (last_insert_rowid())", "are not allowed; use RETURNING"),
+        ("DELETE FROM t WHERE v = '1' COLLATE decimal", "no such collation sequence: decimal"),
+        ("SAVEPOINT a", "SAVEPOINT are not allowed"),
+    ] {
+        let answer = old.run(json!([sql]));
+        assert!(answer.contains(error), "{sql}: {answer}");
+    }
+    assert_eq!(old.query(&call(json!(["SELECT floor(1.5)"]))), "[[1.0]]");
 }
 
 /// Like [`Script`], but it goes on after an error.

@@ -57,7 +57,7 @@ pub(crate) fn earlier(
     let read = |json| serde_json::from_str::<Value>(json).ok();
     let has_same_args = if is_purged {
         args == hash_of_args(key, command.args.get())
-    } else if sql.has_old_rules() {
+    } else if !sql.semantics().compares_keys_exactly {
         // This rounds long numbers.
         args == command.args.get() || read(&args) == read(command.args.get())
     } else {

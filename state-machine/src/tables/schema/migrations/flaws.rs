@@ -69,7 +69,7 @@ impl Flaw {
             Self::DownFile => "Remove it: no migration runs backwards",
             Self::Placeholder(_) => "Write the value in its place",
             Self::DownSection(_) => {
-                "Remove that section, or begin it with `-- migrate:down`: from level 10 on, it is then left out. \
+                "Remove that section, or begin it with `-- migrate:down`, so that it is left out. \
                  If it is meant to run, reword its comment"
             }
             Self::Nul(_) => "Save the file as UTF-8, and write char(0) for a NUL in a text",

@@ -1,10 +1,9 @@
 //! Checks the rows after migrations: their foreign keys, and what is computed from them.
 //!
-//! Commands wait meanwhile. So from level 14 on, it reads only the tables in which the migrations can have broken something.
+//! Commands wait meanwhile. So it reads only the tables in which the migrations can have broken something.
 
 use std::collections::BTreeSet;
 
-use protocol::internal::ORIGINS_LEVEL;
 use rusqlite::{OptionalExtension, Result};
 
 use crate::tables::sql::{Migrated, Migration, Sql, TableChanges, quoted};
@@ -53,7 +52,7 @@ impl Before {
         // The guard hears only the old name of a table that is renamed.
         let mut migrated = std::mem::take(&mut sql.guard().migrated);
         for table in tables_of(sql)? {
-            if sql.level.get() < ORIGINS_LEVEL || !self.tables.contains(&table) {
+            if !sql.semantics().checks_only_changed_tables || !self.tables.contains(&table) {
                 migrated.of(&table).is_reshaped = true;
             }
         }
@@ -71,7 +70,7 @@ impl Before {
         };
         // SQLite finds a key that refers to no unique column when it prepares this, without reading a row.
         let mut of_all = sql.db.prepare("PRAGMA main.foreign_key_check")?;
-        if sql.level.get() < ORIGINS_LEVEL {
+        if !sql.semantics().checks_only_changed_tables {
             return of_all.query_row([], read).optional();
         }
 

@@ -1,6 +1,6 @@
 //! A migration reads only the tables in which it can have broken a key, and misses no broken key for that.
 
-use protocol::internal::ORIGINS_LEVEL;
+use protocol::level::{self, Level};
 
 use super::CheckedMigrations;
 use super::tests::Node;
@@ -15,10 +15,12 @@ const SCHEMA: &str = "
     INSERT INTO parent VALUES (1, 'a', 'ann', 0), (2, 'b', 'bob', 0);
     INSERT INTO child VALUES (1, 'b', 0);
     INSERT INTO derived VALUES (0);";
+/// At this level, SQLite checks all keys.
+const CHECKS_ALL: Level = 13;
 const TRIGGER: &str = "CREATE TRIGGER t AFTER INSERT ON other BEGIN DELETE FROM parent; END;";
 
 /// Its tables have a broken key if `is_broken`, which no migration could have left.
-fn node_at(level: u16, is_broken: bool) -> Node {
+fn node_at(level: Level, is_broken: bool) -> Node {
     let mut node = Node::new(CheckedMigrations::All, level);
     assert_eq!(node.migrate(&[SCHEMA]), "ok");
     if is_broken {
@@ -28,7 +30,7 @@ fn node_at(level: u16, is_broken: bool) -> Node {
     node
 }
 
-/// The judge is the level below, which lets SQLite check all keys.
+/// The judge is the check of all keys.
 #[test]
 fn each_way_to_break_a_key_is_found() {
     for migration in [
@@ -53,7 +55,7 @@ fn each_way_to_break_a_key_is_found() {
         "ALTER TABLE child ADD more REFERENCES twin DEFAULT 7",
         "CREATE TABLE new (id REFERENCES parent); INSERT INTO new VALUES (7); ALTER TABLE new RENAME TO newer",
     ] {
-        let [all, some] = [ORIGINS_LEVEL - 1, ORIGINS_LEVEL]
+        let [all, some] = [CHECKS_ALL, level::KNOWN]
             .map(|level| node_at(level, false).migrate(&[SCHEMA, migration]));
         assert!(all.contains("does not exist") || all.contains("mismatch"), "{migration}: {all}");
         assert!(some.contains("does not exist") || some == all, "{migration}: {some}");
@@ -71,7 +73,7 @@ fn rows_that_a_migration_cannot_have_broken_are_not_read() {
         "UPDATE child SET note = 1; UPDATE parent SET note = 1",
         "INSERT INTO parent (code) VALUES ('c'); DROP TABLE other",
     ] {
-        assert_eq!(node_at(ORIGINS_LEVEL, true).migrate(&[SCHEMA, migration]), "ok", "{migration}");
-        assert_ne!(node_at(ORIGINS_LEVEL - 1, true).migrate(&[SCHEMA, migration]), "ok");
+        assert_eq!(node_at(level::KNOWN, true).migrate(&[SCHEMA, migration]), "ok", "{migration}");
+        assert_ne!(node_at(CHECKS_ALL, true).migrate(&[SCHEMA, migration]), "ok");
     }
 }

@@ -5,9 +5,7 @@ use rusqlite::config::DbConfig;
 use rusqlite::fallible_iterator::FallibleIterator;
 
 use super::{MAX_REASONS, Stop, foreign, refusal, stop};
-use crate::tables::sql::{
-    Counters, Failure, Mode, NEEDS_LEVEL, Sql, advice, quoted, rejected, tokens,
-};
+use crate::tables::sql::{Counters, Failure, Mode, Sql, advice, quoted, rejected, tokens};
 
 const OF_ROWS: [&str; 6] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "SELECT", "WITH"];
 
@@ -33,10 +31,8 @@ pub(super) fn run(
     sql.set_counters(Counters::default());
     for statement in tokens::statements(text) {
         running.has_begun = false;
-        let outcome = if sql.is_ordinary(Mode::Migration) {
+        let outcome = if sql.semantics().is_ordinary {
             running.as_other_tools(statement)
-        } else if foreign::is_wrapping(statement) && !tokens::has_word(statement, "quick_check") {
-            Err(rejected(NEEDS_LEVEL))
         } else {
             running.plainly(statement)
         };
@@ -49,7 +45,7 @@ pub(super) fn run(
         }
     }
     sql.forget_savepoints().map_err(|why| stop(name, "", rejected(why.to_string()), false))?;
-    if sql.is_ordinary(Mode::Migration) {
+    if sql.semantics().is_ordinary {
         sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, false)?;
         drop_temporary(sql)?;
         // Nothing can drop it, and it would hide the real one until a restart.
@@ -77,7 +73,7 @@ fn begins(statement: &str, words: &[&str]) -> bool {
 }
 
 impl Running<'_> {
-    /// Like [`Self::plainly`], with all that level 10 allows.
+    /// Like [`Self::plainly`], with what other tools write around their statements.
     fn as_other_tools(&mut self, statement: &str) -> Result<bool, Failure> {
         let sql = self.sql;
         if foreign::is_wrapping(statement) || sql.savepoint(statement)? {

@@ -4,6 +4,7 @@ use std::fs;
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use protocol::level;
 use rusqlite::Batch;
 use rusqlite::fallible_iterator::FallibleIterator;
 use serde_json::{Value, json};
@@ -12,6 +13,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::machine::{Entry, Event};
 use crate::tables::entries::Fault;
+use crate::tables::sql::tokens;
 use crate::tables::work::{Broken, End, Reply, Rules, Run};
 use crate::tables::{DIRECTORY, Tables};
 
@@ -312,10 +314,10 @@ fn comment_within_a_trigger_begins_no_down_section() {
 
 /// An earlier release could neither apply it, nor read its summary.
 #[test]
-fn migration_above_8_mib_waits_for_the_level() {
+fn migration_above_8_mib_fails_in_an_old_entry() {
     let long = format!("{FIRST} -- {}", "x".repeat(MAX_VALUE_BYTES));
     let told = Node::new(CheckedMigrations::ByLevel, OLD_LEVEL).migrate(&[&long]);
-    assert!(told.contains("needs level 8"), "{told}");
+    assert!(told.contains("has more than 8 MiB"), "{told}");
 }
 
 /// Found by use: `dev` reported a start, and the cluster then took no write.
@@ -333,7 +335,7 @@ fn default_time_hides_no_duplicate_row_of_the_first_migration_at_the_start() {
 }
 
 #[test]
-fn trap_in_a_new_migration_is_refused_from_level_13_on() {
+fn trap_in_a_new_migration_is_refused() {
     let check = "CREATE TABLE m (a, b, CHECK (decimal_sub(a, b) >= 0))";
     let serial = "CREATE TABLE m (id SERIAL PRIMARY KEY)";
     let names = "CREATE TABLE m (serial TEXT, CONSTRAINT money CHECK (NOT serial IS NULL));
@@ -342,34 +344,17 @@ fn trap_in_a_new_migration_is_refused_from_level_13_on() {
     let trigger = "CREATE TRIGGER g AFTER UPDATE ON m WHEN new.balance < 0 BEGIN SELECT RAISE(ABORT, 'no'); END";
     let view = "CREATE VIEW v AS SELECT max(balance) AS most FROM m";
     let vouched = "-- outrigger: has run m1";
-    for (level, edition, texts, expected) in [
-        // Its tests and its new clusters go on working.
-        (EDITIONS_LEVEL, None, vec![check], "ok"),
-        (EDITIONS_LEVEL, None, vec![money, trigger], "ok"),
-        (EDITIONS_LEVEL, Some(2027), vec![money, trigger], "the number 0 is less than each"),
-        (EDITIONS_LEVEL, Some(2027), vec![money, &*trigger.replace('0', "'0'")], "ok"),
-        (EDITIONS_LEVEL, Some(2027), vec![money, view], "Write CAST(max(balance) AS TEXT)"),
-        (EDITIONS_LEVEL, Some(2027), vec![money, "UPDATE m SET balance = balance * 2"], "floats"),
-        (
-            EDITIONS_LEVEL,
-            Some(2027),
-            vec![check],
-            "Write CAST(decimal_sub(a, b) AS TEXT) COLLATE decimal. If",
-        ),
-        (EDITIONS_LEVEL - 1, None, vec![check], "ok"),
-        (EDITIONS_LEVEL, None, vec![serial], "ok"),
-        (
-            EDITIONS_LEVEL,
-            Some(2027),
-            vec![serial],
-            "the type SERIAL of the column id numbers no rows",
-        ),
-        (EDITIONS_LEVEL, Some(2027), vec![serial, vouched], "ok"),
-        (EDITIONS_LEVEL, Some(2027), vec![names], "ok"),
+    for (texts, expected) in [
+        (&[money, trigger][..], "the number 0 is less than each"),
+        (&[money, &*trigger.replace('0', "'0'")], "ok"),
+        (&[money, view], "Write CAST(max(balance) AS TEXT)"),
+        (&[money, "UPDATE m SET balance = balance * 2"], "floats"),
+        (&[check], "Write CAST(decimal_sub(a, b) AS TEXT) COLLATE decimal. If"),
+        (&[serial], "the type SERIAL of the column id numbers no rows"),
+        (&[serial, vouched], "ok"),
+        (&[names], "ok"),
     ] {
-        let listed = (1..).zip(&texts).map(|(n, sql)| json!({"name": format!("m{n}"), "sql": sql}));
-        let tables = json!({"migrations": listed.collect::<Vec<_>>(), "edition": edition});
-        let outcome = Node::new(CheckedMigrations::All, level).start(&tables);
+        let outcome = checked().migrate(texts);
         assert!(
             outcome == expected || expected != "ok" && outcome.contains(expected),
             "{texts:?}: {outcome}"
@@ -378,12 +363,19 @@ fn trap_in_a_new_migration_is_refused_from_level_13_on() {
 }
 
 #[test]
-fn wrong_comparison_that_an_upgrade_adds_is_refused_without_the_edition() {
-    let mut node = Node::new(CheckedMigrations::All, EDITIONS_LEVEL);
-    let first = json!({"name": "m1", "sql": "CREATE TABLE m (a, b)"});
-    assert_eq!(node.start(&json!({"migrations": [&first]})), "ok");
-    let view =
-        json!({"name": "m2", "sql": "CREATE VIEW v AS SELECT a FROM m WHERE decimal(a) > 0"});
-    let outcome = node.start(&json!({"migrations": [first, view]}));
-    assert!(outcome.contains("Write CAST(decimal(a) AS TEXT) COLLATE decimal"), "{outcome}");
+fn trap_that_an_earlier_release_has_run_stays_and_is_repeated() {
+    let serial = "CREATE TABLE m (id SERIAL PRIMARY KEY)";
+    let mut node = Node::new(CheckedMigrations::ByLevel, level::SOUND_TABLES);
+    assert_eq!(node.migrate(&[serial]), "ok");
+    node.tables.level = level::KNOWN;
+    assert_eq!(node.migrate(&[serial, FIRST]), "ok");
+    let view = "CREATE VIEW v AS SELECT id FROM m WHERE decimal(id) > 0";
+    let outcome = node.migrate(&[serial, FIRST, view]);
+    assert!(outcome.contains("Write CAST(decimal(id) AS TEXT) COLLATE decimal"), "{outcome}");
+
+    let floats = "CREATE TABLE m (balance TEXT COLLATE decimal); INSERT INTO m VALUES ('0.25'); UPDATE m SET balance = balance * 2";
+    let copy = Node::new(CheckedMigrations::ByLevel, level::KNOWN);
+    repeat(&copy.tables.sql, &[Migration { name: "m1".to_owned(), sql: floats.to_owned() }])
+        .unwrap();
+    assert_eq!(copy.text("SELECT balance FROM m"), "0.5");
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use protocol::level;
 use serde_json::json;
 
 use super::tests::{FIRST, GOOSE, Node, checked};
@@ -234,7 +235,7 @@ fn down_section_runs_only_where_an_earlier_release_has_run_it() {
 }
 
 #[test]
-fn habit_that_sqlite_takes_in_silence_is_a_warning() {
+fn habit_that_sqlite_takes_in_silence_is_refused_and_is_a_warning_once_it_has_run() {
     for (sql, advice) in [
         ("CREATE TABLE u (id SERIAL PRIMARY KEY)", "INTEGER PRIMARY KEY"),
         ("CREATE TABLE u (a, \"price\" NUMERIC(10, 2))", "column price keeps numbers as floats"),
@@ -248,7 +249,13 @@ fn habit_that_sqlite_takes_in_silence_is_a_warning() {
         ),
     ] {
         let mut node = checked();
-        assert_eq!(node.migrate(&[FIRST, sql]), "ok");
+        let outcome = node.migrate(&[FIRST, sql]);
+        assert!(
+            outcome.contains(advice) && (outcome == "ok") == advice.is_empty(),
+            "{sql}: {outcome}"
+        );
+
+        assert_eq!(node.migrate(&[FIRST, sql, "-- outrigger: has run m2"]), "ok");
         let told = warnings(&node.tables.declaration).concat();
         assert!(told.contains(advice) && told.is_empty() == advice.is_empty(), "{sql}: {told}");
     }

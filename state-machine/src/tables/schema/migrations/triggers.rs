@@ -1,12 +1,10 @@
 //! Judges the use that new triggers make of searches. SQLite reads a trigger only with a statement that fires it.
 
-use protocol::internal::EDITIONS_LEVEL;
-
 use crate::tables::sql::{Failure, Mode, Sql, quoted};
 
 /// Returns why a trigger that the guard does not know yet is refused.
 pub(super) fn denial(sql: &Sql) -> rusqlite::Result<Option<String>> {
-    if sql.level.get() < EDITIONS_LEVEL || sql.guard().searches.is_empty() {
+    if sql.guard().searches.is_empty() {
         return Ok(None);
     }
     let select = "SELECT name, tbl_name FROM sqlite_schema WHERE type = 'trigger'";

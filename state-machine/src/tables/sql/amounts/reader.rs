@@ -17,7 +17,7 @@ use sqlite3_parser::ast::{Cmd, Stmt};
 use self::names::Scope;
 use self::queries::{Place, Query};
 use super::catalog::{Catalog, Column};
-use super::rules::{Finding, Learned, Manner, Rules};
+use super::rules::{Findings, Learned, Manner, Rules};
 use super::source::Source;
 use super::value::Parameter;
 
@@ -29,7 +29,7 @@ pub(super) struct Reading {
     pub(super) sql: String,
     /// Those of its result.
     pub(super) columns: Vec<Column>,
-    pub(super) findings: Vec<Finding>,
+    pub(super) findings: Findings,
     pub(super) computes_plainly: bool,
 }
 

@@ -13,27 +13,26 @@ use super::value::{Affinity, Collation, ColumnId, Exact, Kind, Order, Shape, Typ
 pub(super) use self::arithmetic::{Call, Sign};
 pub(super) use self::comparisons::Comparison;
 
+pub(super) const FLOATS: &str = "SQLite computes with floats here, so a decimal amount is no longer exact. \
+                                 Write decimal_add, decimal_sub, decimal_mul, decimal_div, decimal_sum or decimal_round, \
+                                 or say that a float will do: CAST(… AS REAL)";
 const MAX_SHOWN_BYTES: usize = 200;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Manner {
     /// Nothing changes, as in a migration or a view. The findings say what is wrong then.
     AsWritten,
-    /// Amounts compare and sort as numbers. Arithmetic stays that of SQLite.
-    Compared,
-    /// Arithmetic is exact, too. It needs the edition, and the functions of level 14.
+    /// Amounts compare and sort as numbers, and arithmetic is exact.
     Exact,
 }
 
-/// What a statement does wrongly, with what to write.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Finding {
-    /// It gives wrong answers.
-    Wrong(String),
-    /// It is inexact, or is right only with some columns or values.
-    Doubtful(String),
-    /// It computes with an amount as a float, which only [`Manner::Exact`] prevents.
-    Float { is_plain: bool },
+/// What a statement does wrongly.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// Why it is refused, with what to write: it is wrong or inexact, at least with some columns or values.
+    pub(super) faults: Vec<String>,
+    /// Whether a function of floats gets a value that only a `CAST` has made an amount. Its author may mean that.
+    pub(super) has_floats: bool,
 }
 
 /// What a later part of a statement tells about an earlier part. It lasts from one reading to the next.
@@ -53,7 +52,7 @@ impl Learned {
 
 pub(super) struct Rules {
     pub(super) manner: Manner,
-    pub(super) findings: Vec<Finding>,
+    pub(super) findings: Findings,
     pub(super) learned: Learned,
     /// How often these rules have written `COLLATE`. SQLite passes a collation on to the expressions around it.
     pub(super) added_collations: usize,
@@ -75,7 +74,13 @@ fn needs_order(value: &Value) -> String {
 
 impl Rules {
     pub(super) fn new(manner: Manner, learned: Learned) -> Self {
-        Self { manner, findings: Vec::new(), learned, added_collations: 0, computes_plainly: false }
+        Self {
+            manner,
+            findings: Findings::default(),
+            learned,
+            added_collations: 0,
+            computes_plainly: false,
+        }
     }
 
     pub(super) fn is_exact(&self) -> bool {
@@ -83,7 +88,7 @@ impl Rules {
     }
 
     pub(super) fn doubt(&mut self, why: String) {
-        self.findings.push(Finding::Doubtful(why));
+        self.findings.faults.push(why);
     }
 
     /// Returns the SQL of a value that meets an amount. `None` if it has no exact form.
@@ -111,13 +116,7 @@ impl Rules {
     /// Returns the text of a number, without an affinity or the collation of a column.
     fn digits(&mut self, value: &Value) -> String {
         let sql = self.exact_or_same(value);
-        if self.is_exact() {
-            format!("outrigger_amount({sql})")
-        } else if matches!(value.of.kind, Kind::Text | Kind::Unknown) {
-            format!("(({sql}) || '')")
-        } else {
-            format!("decimal_add({sql}, 0)")
-        }
+        format!("outrigger_amount({sql})")
     }
 
     pub(super) fn collate(&mut self, sql: &str, order: Order) -> String {
@@ -155,7 +154,7 @@ impl Rules {
     pub(super) fn sort(&mut self, value: &mut Value) {
         if self.manner == Manner::AsWritten {
             if value.of.lacks_order() {
-                self.findings.push(Finding::Wrong(needs_order(value)));
+                self.doubt(needs_order(value));
             }
         } else if value.of.is_amount() {
             self.sort_by(value, Order::for_words(value.of.has_words));

@@ -20,13 +20,6 @@ fn with_accounts(test: impl FnOnce(&Sql)) {
     test(&sql);
 }
 
-fn with_edition(test: impl FnOnce(&Sql)) {
-    with_accounts(|sql| {
-        sql.db.execute_batch("CREATE TABLE outrigger_facts AS SELECT 2027 AS edition").unwrap();
-        test(sql);
-    });
-}
-
 fn asked(sql: &Sql, text: &str, values: &[Value], takes_amounts: bool) -> Value {
     let values: Vec<_> = values.iter().map(|value| to_raw_value(value).unwrap()).collect();
     let values: Vec<&RawValue> = values.iter().map(|value| &**value).collect();
@@ -169,7 +162,6 @@ fn column_of_amounts_keeps_its_order_within_an_expression() {
         ] {
             assert_eq!(rows(sql, statement), expected, "{statement}");
         }
-        sql.db.execute_batch("CREATE TABLE outrigger_facts AS SELECT 2027 AS edition").unwrap();
         for (statement, expected) in [
             ("SELECT sum(balance) FROM a", "2588.70"),
             ("SELECT sum(balance) FROM limits", "7"),
@@ -243,44 +235,31 @@ fn indexes_on_expressions_are_still_used() {
 }
 
 #[test]
-fn arithmetic_is_exact_with_the_edition_from_level_14_on() {
-    let statements = ["SELECT SUB * 2 FROM a LIMIT 1", "SELECT round(sum(balance), 1) FROM a"];
+fn arithmetic_is_exact_unless_a_cast_asks_for_a_float() {
     with_accounts(|sql| {
-        assert_eq!(
-            statements
-                .map(|statement| answer(sql, &statement.replace("SUB", "balance"))["rows"].clone()),
-            [json!([[18.2]]), json!([[2588.7]])]
-        );
-    });
-    with_edition(|sql| {
-        assert_eq!(statements.map(|statement| rows(sql, statement)), ["-21.80", "2588.7"]);
+        assert_eq!(rows(sql, "SELECT SUB * 2 FROM a LIMIT 1"), "-21.80");
+        assert_eq!(rows(sql, "SELECT round(sum(balance), 1) FROM a"), "2588.7");
         assert_eq!(rows(sql, "SELECT CAST(SUB AS REAL) * 2 FROM a LIMIT 1"), "-21.8");
-
-        sql.level.set(EDITIONS_LEVEL);
-        assert_eq!(statements.map(|statement| rows(sql, statement)), [NEEDS_LEVEL; 2]);
         assert_eq!(rows(sql, "UPDATE a SET balance = SUB WHERE SUB > n * 30 RETURNING n"), "2,3");
     });
 }
 
 #[test]
-fn parameter_is_an_amount_for_each_program_and_level() {
+fn parameter_beside_an_amount_is_an_amount() {
     with_accounts(|sql| {
         let guard = "UPDATE a SET balance = decimal_sub(balance, ?1) WHERE ?1 > 0 AND balance >= ?1 RETURNING n";
-        for level in [EDITIONS_LEVEL, AMOUNTS_LEVEL] {
-            sql.level.set(level);
-            assert_eq!(rows_with(sql, guard, &[json!({"decimal": "-5"})]), "");
-            assert_eq!(rows_with(sql, guard, &[json!("-5")]), "");
-            assert_eq!(rows_with(sql, guard, &[json!("1000")]), "3");
-            assert_eq!(rows_with(sql, "SELECT ? > 9", &[json!({"decimal": "8.5"})]), "0");
-            // It has no amount, so it keeps the rules of SQLite.
-            assert_eq!(rows_with(sql, "SELECT ? > 9", &[json!("8.5")]), "1");
-        }
+        assert_eq!(rows_with(sql, guard, &[json!({"decimal": "-5"})]), "");
+        assert_eq!(rows_with(sql, guard, &[json!("-5")]), "");
+        assert_eq!(rows_with(sql, guard, &[json!("1000")]), "3");
+        assert_eq!(rows_with(sql, "SELECT ? > 9", &[json!({"decimal": "8.5"})]), "0");
+        // It has no amount, so it keeps the rules of SQLite.
+        assert_eq!(rows_with(sql, "SELECT ? > 9", &[json!("8.5")]), "1");
     });
 }
 
 #[test]
 fn wrong_value_is_refused_with_what_to_write() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         let store = "UPDATE a SET balance = ? WHERE n = 1 RETURNING balance";
         let subtract = "SELECT balance - ? FROM a WHERE n = 1";
         for (statement, value, kind, expected) in [
@@ -325,7 +304,7 @@ fn wrong_value_is_refused_with_what_to_write() {
 
 #[test]
 fn result_that_was_a_number_becomes_a_text_only_for_a_program_that_asks() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         let renamed = "SELECT 1, sum(x) FROM (SELECT balance AS x FROM a)";
         let found = asked(sql, renamed, &[], true);
         assert_eq!([&found["rows"], &found["amounts"]], [&json!([[1, "2588.70"]]), &json!([1])]);
@@ -359,7 +338,7 @@ fn result_that_was_a_number_becomes_a_text_only_for_a_program_that_asks() {
 /// SQLite itself is the judge: these statements give the same for any numbers.
 #[test]
 fn names_of_columns_and_numbers_of_parameters_stay() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         for statement in [
             "SELECT balance+?, COUNT( * ), a.Name, (n), n  IS DISTINCT FROM 1, n!=2 /* why */, 'a''b' FROM a LIMIT ?, 1",
             "SELECT *, \"max( n )\" + ?2 FROM (SELECT max( n ), -balance, name COLLATE NOCASE FROM a WHERE n > ?1)",
@@ -378,7 +357,7 @@ fn names_of_columns_and_numbers_of_parameters_stay() {
 
 #[test]
 fn comparison_with_an_indexed_amount_uses_its_index() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         sql.db
             .execute_batch(
                 "CREATE INDEX amounts ON a (balance); CREATE INDEX counts ON a (n);
@@ -412,7 +391,7 @@ fn comparison_with_an_indexed_amount_uses_its_index() {
 
 #[test]
 fn statement_at_the_limits_of_sqlite_is_right_or_refused() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         let chain =
             |terms: usize| format!("SELECT balance{} FROM a WHERE n = 1", " + 0.1".repeat(terms));
         let nested = |depth: usize| {
@@ -441,7 +420,7 @@ fn statement_at_the_limits_of_sqlite_is_right_or_refused() {
 
 #[test]
 fn common_table_can_use_itself_and_a_later_one() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         for (statement, expected) in [
             (
                 "WITH t AS (SELECT x + 0.2 AS y FROM u), u(x) AS (SELECT balance FROM a WHERE n = 1) SELECT y FROM t",
@@ -460,7 +439,7 @@ fn common_table_can_use_itself_and_a_later_one() {
 /// Its checksum covers the names of the columns.
 #[test]
 fn statement_that_release_21_has_logged_keeps_its_names() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         let logged = "UPDATE a SET n = n RETURNING (/**/CAST(decimal(balance) AS TEXT)COLLATE decimal/**/) > 0";
         let Ok((Ok(members), _)) = sql.execute(Mode::Command, logged, &[]) else {
             panic!("it has failed")
@@ -500,65 +479,67 @@ fn rounding_and_division_give_the_digits_of_postgresql() {
     });
 }
 
+/// The log has the text that the leader has run, which may be from before amounts were exact.
 #[test]
-fn command_of_an_earlier_level_keeps_its_rules() {
+fn logged_statement_is_repeated_as_it_is_with_the_functions_of_its_level() {
     with_accounts(|sql| {
-        sql.level.set(EDITIONS_LEVEL - 1);
-        assert_eq!(rows(sql, "SELECT count(*) FROM a WHERE SUB >= 0"), "4");
-        assert!(rows(sql, "SELECT decimal_div(1, 2)").starts_with("this SQL needs level 13"));
-        sql.level.set(EDITIONS_LEVEL);
-        assert_eq!(rows(sql, "SELECT decimal_round(1, 2)"), "1.00");
+        let repeat = |level, logged| {
+            sql.level.set(level);
+            match sql.execute(Mode::Command, logged, &[]).unwrap().0 {
+                Ok(members) => String::from_utf8(members).unwrap(),
+                Err(failure) => format!("{failure:?}"),
+            }
+        };
+        let add = "UPDATE a SET balance = balance * 3 WHERE n = 2 RETURNING balance";
+        assert!(repeat(13, add).contains("300.29999"), "{}", repeat(13, add));
+        assert!(repeat(12, "SELECT decimal_round(1, 2)").contains("no such function"));
+        assert!(repeat(13, "SELECT decimal_round(1, 2)").contains("1.00"));
     });
 }
 
 #[test]
-fn migration_is_wrong_only_where_no_column_can_bring_the_collation() {
-    for (statement, expected) in [
-        ("CREATE TABLE t (a, b, CHECK (decimal_sub(a, b) >= 0))", "wrong"),
-        ("CREATE TABLE t (a, CHECK (decimal(a) COLLATE decimal > 0))", "wrong"),
+fn migration_has_a_trap_only_where_no_column_can_bring_the_collation() {
+    for (statement, has_trap) in [
+        ("CREATE TABLE t (a, b, CHECK (decimal_sub(a, b) >= 0))", true),
+        ("CREATE TABLE t (a, CHECK (decimal(a) COLLATE decimal > 0))", true),
         (
             "CREATE TRIGGER g AFTER INSERT ON t WHEN decimal(new.a) > decimal(new.b) BEGIN SELECT 1; END",
-            "wrong",
+            true,
         ),
-        ("CREATE VIEW v AS SELECT a FROM t ORDER BY decimal_mul(a, b)", "wrong"),
-        ("CREATE VIEW v AS SELECT decimal_sum(a) AS total FROM t", "doubtful"),
-        ("UPDATE t SET a = decimal_mul(a, 2) / 3", "doubtful"),
+        ("CREATE VIEW v AS SELECT a FROM t ORDER BY decimal_mul(a, b)", true),
+        ("CREATE VIEW v AS SELECT decimal_sum(a) AS total FROM t", true),
+        ("UPDATE t SET a = decimal_mul(a, 2) / 3", true),
         (
             "CREATE TABLE t (a TEXT COLLATE decimal CHECK (a = decimal_add(b, c)), d AS (decimal_mul(a, 2)))",
-            "",
+            false,
         ),
         (
             "CREATE TABLE t (a, CHECK (CAST(decimal(a) AS TEXT) COLLATE decimal > 0 AND decimal(a) IS NOT NULL))",
-            "",
+            false,
         ),
         (
             "CREATE TABLE t (a DECIMAL(10, 2), CHECK (decimal_cmp(a, 0) > 0 AND decimal(a) COLLATE decimal > '0'))",
-            "",
+            false,
         ),
-        ("CREATE VIEW v AS SELECT CAST(a AS DECIMAL(10, 2)) AS b FROM t", ""),
+        ("CREATE VIEW v AS SELECT CAST(a AS DECIMAL(10, 2)) AS b FROM t", false),
         (
             "CREATE TRIGGER g AFTER INSERT ON t BEGIN UPDATE u SET a = decimal_add(a, new.a), b = decimal(1); END",
-            "",
+            false,
         ),
-        ("CREATE TABLE t (a UNIQUE ON CONFLICT IGNORE, CHECK (decimal(a) >= lim * -1))", "wrong"),
-        ("CREATE TABLE t (a, CHECK (0 - lim <= decimal(a)))", "wrong"),
+        ("CREATE TABLE t (a UNIQUE ON CONFLICT IGNORE, CHECK (decimal(a) >= lim * -1))", true),
+        ("CREATE TABLE t (a, CHECK (0 - lim <= decimal(a)))", true),
         (
             "CREATE TRIGGER g AFTER INSERT ON t WHEN decimal(new.a) < new.lim BEGIN SELECT 1; END",
-            "doubtful",
+            true,
         ),
-        (
-            "CREATE VIEW v AS SELECT max(CAST(decimal(a) AS TEXT) COLLATE decimal, 0) FROM t",
-            "wrong",
-        ),
+        ("CREATE VIEW v AS SELECT max(CAST(decimal(a) AS TEXT) COLLATE decimal, 0) FROM t", true),
         (
             "CREATE TABLE t (by TEXT, a DECIMAL(10, 2), CHECK (a BETWEEN decimal(1) AND decimal(2)))",
-            "",
+            false,
         ),
-        ("CREATE TABLE t (a, CHECK (decimal(a) >= '0' COLLATE decimal))", ""),
+        ("CREATE TABLE t (a, CHECK (decimal(a) >= '0' COLLATE decimal))", false),
     ] {
-        let word = |it| if matches!(it, Trap::Wrong(_)) { "wrong" } else { "doubtful" };
-        let found: Vec<_> = traps_in(statement).into_iter().map(word).collect();
-        assert_eq!(found.join(" "), expected, "{statement}");
+        assert_eq!(traps_in(statement).len(), usize::from(has_trap), "{statement}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! What level 10 allows beyond the earlier levels, and what it says to write in place of the rest.
+//! What SQL may do beyond the first rules, and what it says to write in place of the rest.
 
 use rusqlite::hooks::AuthAction;
 
@@ -118,10 +118,9 @@ impl Guard {
             }
             AuthAction::Transaction { .. } => Permission::Refused(TRANSACTION),
             // `savepoints` has run each one that it could read.
-            AuthAction::Savepoint { .. } if self.is_ordinary() => Permission::Refused(
+            AuthAction::Savepoint { .. } => Permission::Refused(
                 "a savepoint needs a plain name, and a command, a query or a migration around it",
             ),
-            AuthAction::Savepoint { .. } => Permission::Allowed,
             AuthAction::Attach { .. } | AuthAction::Detach { .. } => Permission::Refused(ATTACH),
             AuthAction::Analyze { .. } => Permission::Refused(ANALYZE),
             AuthAction::CreateTable { table_name: "sqlite_stat1" } if !is_migration => {

@@ -1,4 +1,4 @@
-//! The parts of a full-text search that differ between copies. From level 13 on, a statement that writes must not use them.
+//! The parts of a full-text search that differ between copies. A statement that writes must not use them.
 //!
 //! FTS5 computes a rank with the logarithm of the C library, whose last digit depends on the processor. The value of
 //! `fts5_locale()` begins with random bytes of its connection, which only a search takes off again.
@@ -8,7 +8,6 @@
 
 use std::collections::BTreeSet;
 
-use protocol::internal::EDITIONS_LEVEL;
 use rusqlite::hooks::AuthAction;
 
 use super::{Guard, Mode};
@@ -44,7 +43,7 @@ impl Guard {
         let is_judged =
             self.mode == Mode::Command || self.mode == Mode::Migration && self.is_checked;
         if !is_judged
-            || self.level < EDITIONS_LEVEL
+            || !self.semantics.judges_searches
             || place.is_some_and(|it| self.triggers.contains(it))
         {
             return;

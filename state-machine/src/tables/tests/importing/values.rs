@@ -28,11 +28,6 @@ fn csv_of_postgresql_gets_the_spelling_of_its_table() {
         ("plain", &[], json!([UUID, "2024-03-02 04:00:00", "07:00:00", "1 day 00:00:01"])),
         (
             "plain",
-            &["--times=rfc3339"],
-            json!([UUID, "2024-03-02 04:00:00.000000Z", "07:00:00", "1 day 00:00:01"]),
-        ),
-        (
-            "plain",
             &["--dates=text"],
             json!([UUID, "2024-03-02 05:00:00+01", "07:00:00", "1 day 00:00:01"]),
         ),
@@ -149,7 +144,7 @@ fn table_that_only_looks_like_that_of_a_model_needs_a_decision_on_its_spelling()
 
 #[test]
 fn value_of_csv_or_json_lines_keeps_its_digits_and_its_type_or_is_refused() {
-    let mut pair = Pair::with("CREATE TABLE t (n REAL, code STRING, note TEXT, doc JSON)");
+    let mut pair = Pair::with("CREATE TABLE t (n REAL, code NUMBER, note TEXT, doc JSON)");
     for (name, content, error) in [
         ("t.csv", "n\n12345678901234567.89\n", "would lose digits"),
         ("t.csv", "n\n9007199254740993\n", "would lose digits"),

@@ -1,6 +1,6 @@
 //! Operators, functions and aggregates of numbers, and the choices among values.
 
-use super::{Finding, Manner, Rules, needs_order, shown};
+use super::{FLOATS, Manner, Rules, needs_order, shown};
 use crate::tables::sql::amounts::value::{
     Exact, Kind, Order, Origin, Shape, ToInteger, Type, Value,
 };
@@ -208,7 +208,9 @@ impl Rules {
         if has(Kind::Float) && !is_plain || has(Kind::GivenFloat) && origin == Origin::Cast {
             return Value::of_kind(sql, Kind::Float);
         } else if !self.is_exact() {
-            self.findings.push(Finding::Float { is_plain });
+            if is_plain {
+                self.doubt(FLOATS.to_owned());
+            }
             return Value::of_kind(sql, Kind::Float);
         }
 
@@ -326,19 +328,13 @@ impl Rules {
         if all().any(|of| of.kind.is_number())
             && all().all(|of| of.is_parameter() || !of.is_amount())
         {
-            if self.manner == Manner::Compared {
-                for amount in call.arguments.iter_mut().filter(|argument| argument.of.is_amount()) {
-                    amount.sql = format!("({} + 0)", amount.sql);
-                }
-                return Value::of_kind(call.sql(), Kind::Unknown);
-            }
             of.is_computed = true;
         }
 
         for argument in &mut call.arguments {
             let lacks_order = argument.of.lacks_order();
             if self.manner == Manner::AsWritten && (lacks_order || argument.of.kind.is_number()) {
-                self.findings.push(Finding::Wrong(needs_order(argument)));
+                self.doubt(needs_order(argument));
             }
             self.sort_by(argument, Order::for_words(of.has_words));
         }
@@ -402,21 +398,21 @@ impl Rules {
     fn other_function(&mut self, mut call: Call) -> Value {
         let name = &*call.name;
         if let Some(amount) = call.amount().filter(|_| INEXACT.contains(&name)) {
-            let is_plain = amount.of.origin == Origin::Plain;
-            let finding = if self.is_exact() && amount.of.origin != Origin::Cast {
+            if self.is_exact() && amount.of.origin != Origin::Cast {
                 let instead = if name == "total" {
                     "coalesce(sum(…), 0)"
                 } else {
                     "this part in your program"
                 };
-                Finding::Doubtful(format!(
+                self.doubt(format!(
                     "{name}() computes with floats, so an amount would no longer be exact. \
                      Write {instead}, or say that a float will do: CAST(… AS REAL)"
-                ))
+                ));
+            } else if amount.of.origin == Origin::Plain {
+                self.doubt(FLOATS.to_owned());
             } else {
-                Finding::Float { is_plain }
-            };
-            self.findings.push(finding);
+                self.findings.has_floats = true;
+            }
         }
         if name.starts_with("json") {
             // As in PostgreSQL, and as from SQLite's own arithmetic, JSON gets a number.

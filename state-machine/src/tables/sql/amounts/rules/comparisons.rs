@@ -2,7 +2,7 @@
 //!
 //! One side, the *anchor*, brings the collation. The other side becomes the text of a number, without a collation of its own.
 
-use super::{Finding, Manner, Rules, needs_order, shown};
+use super::{Manner, Rules, needs_order, shown};
 use crate::tables::sql::amounts::catalog::Column;
 use crate::tables::sql::amounts::value::{
     Affinity, Collation, ColumnId, Exact, Kind, Order, Origin, Shape, Type, Value,
@@ -81,11 +81,8 @@ impl Rules {
             return;
         }
 
-        // With the edition, a parameter that is no number is an error. Without it, it is a word like others.
-        let is_word = |of: &Type| {
-            of.kind == Kind::Text
-                && (of.shape == Shape::Literal || of.is_parameter() && !self.is_exact())
-        };
+        // A parameter that is no number is an error, and no word.
+        let is_word = |of: &Type| of.kind == Kind::Text && of.shape == Shape::Literal;
         let may_be_word = |of: &Type| {
             of.kind == Kind::Unknown && has_only_parameters_as_amounts(&all) && has_amount
                 || of.kind == Kind::Text && !of.is_constant() && comparison == Comparison::List
@@ -96,8 +93,8 @@ impl Rules {
         let has_integers = all.iter().any(|of| is_numeric_column(*of) && of.kind == Kind::Integer);
         let has_stored_amount = all.iter().any(|of| of.is_amount() && of.shape == Shape::Column);
 
-        if has_numeric_column && !(has_integers && has_stored_amount && self.is_exact()) {
-            if has_integers && !has_words && self.is_exact() {
+        if has_numeric_column && !(has_integers && has_stored_amount) {
+            if has_integers && !has_words {
                 for operand in &mut *operands {
                     self.beside_integers(operand);
                 }
@@ -165,7 +162,7 @@ impl Rules {
                 && column.kind.is_number()
                 && column.affinity != Affinity::Number
             {
-                self.findings.push(Finding::Wrong(needs_order(value)));
+                self.doubt(needs_order(value));
             }
             return;
         }
@@ -217,18 +214,16 @@ impl Rules {
         let is_text = matches!(other.of.kind, Kind::Digits | Kind::Text | Kind::Amount);
         let has_numbers = amount.of.has_numbers || other.of.has_numbers;
 
-        let finding = if has_order && (converts || is_text && !has_numbers) {
+        let why = if has_order && (converts || is_text && !has_numbers) {
             return;
         } else if has_order && is_number && other.of.shape == Shape::Literal && !has_numbers {
             let number = shown(&other.sql);
-            Finding::Wrong(format!(
-                "the number {number} is less than each decimal amount here. Write '{number}'"
-            ))
-        } else if is_number || is_text && !has_order && comparison == Comparison::Order {
-            Finding::Wrong(needs_order(if comparison == Comparison::List { left } else { amount }))
+            format!("the number {number} is less than each decimal amount here. Write '{number}'")
+        } else if is_number && comparison == Comparison::List {
+            needs_order(left)
         } else {
-            Finding::Doubtful(needs_order(amount))
+            needs_order(amount)
         };
-        self.findings.push(finding);
+        self.doubt(why);
     }
 }

@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
-use super::{asked, rows, rows_with, with_accounts, with_edition};
-use crate::tables::sql::amounts::{Trap, traps_in};
+use super::{asked, rows, rows_with, with_accounts};
+use crate::tables::sql::amounts::traps_in;
 
 #[test]
 fn cast_to_numeric_makes_a_parameter_an_amount() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         sql.db.execute_batch("DROP TABLE a").unwrap();
         let fee = "SELECT round(CAST(? AS NUMERIC) * 3 / 100, 2)";
         for (statement, value, expected) in [
@@ -35,7 +35,7 @@ fn cast_to_numeric_makes_a_parameter_an_amount() {
 
 #[test]
 fn column_of_a_subquery_is_as_exact_as_its_expression() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         let store = "UPDATE a SET balance = (SELECT n * ? FROM a WHERE n = 3) WHERE n = 1 RETURNING balance";
         let insert = "INSERT INTO a (balance) SELECT ? / 100 RETURNING balance";
         let add = "SELECT balance + fee FROM (SELECT balance, n * ? AS fee FROM a WHERE n = 3)";
@@ -51,7 +51,7 @@ fn column_of_a_subquery_is_as_exact_as_its_expression() {
 
 #[test]
 fn string_that_meets_an_amount_stays_a_text_beside_texts() {
-    let check = |sql: &_| {
+    with_accounts(|sql| {
         for (condition, value, expected) in [
             ("balance = ?1 OR lower(name) = ?1", json!("9.1"), "1"),
             ("balance > ?1 AND name > ?1", json!("100"), "2,3"),
@@ -63,15 +63,13 @@ fn string_that_meets_an_amount_stays_a_text_beside_texts() {
             let statement = format!("SELECT n FROM a WHERE {condition}");
             assert_eq!(rows_with(sql, &statement, &[value]), expected, "{condition}");
         }
-    };
-    with_edition(check);
-    with_accounts(check);
+    });
 }
 
 #[test]
 fn number_beside_an_amount_never_silently_becomes_a_text() {
     let lesser = "SELECT min(n, ?) FROM a WHERE n < 3";
-    with_edition(|sql| {
+    with_accounts(|sql| {
         let union = "SELECT sum(x) FROM (SELECT n AS x FROM a UNION ALL SELECT balance FROM a)";
         assert!(asked(sql, union, &[], false)["rows"].to_string().contains("Write decimal(…)"));
 
@@ -92,7 +90,7 @@ fn number_beside_an_amount_never_silently_becomes_a_text() {
 
 #[test]
 fn using_joins_as_on_does() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         sql.db.execute_batch("CREATE TABLE whole (balance INTEGER)").unwrap();
         for (statement, expected) in [
             ("SELECT n FROM (SELECT 9.1 AS balance) JOIN a USING (balance)", "1"),
@@ -112,7 +110,7 @@ fn using_joins_as_on_does() {
 
 #[test]
 fn cast_to_an_integer_cuts_what_a_decimal_function_has_made() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         sql.db
             .execute_batch(
                 "CREATE TABLE b (decimal_price TEXT COLLATE decimal); INSERT INTO b VALUES ('0.6')",
@@ -133,7 +131,7 @@ fn cast_to_an_integer_cuts_what_a_decimal_function_has_made() {
 
 #[test]
 fn texts_keep_their_collation_and_columns_their_names() {
-    with_edition(|sql| {
+    with_accounts(|sql| {
         sql.db
             .execute_batch("CREATE TABLE p (who TEXT COLLATE nocase); INSERT INTO p VALUES ('BOB')")
             .unwrap();
@@ -181,6 +179,6 @@ fn migration_is_wrong_also_through_a_subquery() {
         format!("CREATE VIEW v AS WITH w AS {sums} SELECT name FROM w ORDER BY s"),
         "CREATE VIEW v AS SELECT name FROM t WHERE decimal_add(a, b) IN (SELECT 5)".to_owned(),
     ] {
-        assert!(matches!(traps_in(&statement)[..], [Trap::Wrong(_)]), "{statement}");
+        assert_eq!(traps_in(&statement).len(), 1, "{statement}");
     }
 }
