@@ -194,7 +194,8 @@ fn attempt<L: Launcher>(
         program
     };
     let (Effect { name, data, .. }, mut reach) = (&job.effect, Reach::NotCalled);
-    let ended = program.inspect(WorkKind::Effect, name, data).and_then(|unfit| match unfit {
+    let inspected = program.inspect(WorkKind::Effect, name, data, job.without_edition);
+    let ended = inspected.and_then(|unfit| match unfit {
         Some(why) => Ok(Ended::failed(reach, why)),
         None if job.is_stopped() => Ok(Ended::failed(reach, "")),
         None => {

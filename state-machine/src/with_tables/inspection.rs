@@ -29,7 +29,7 @@ pub(super) fn inspect_all<L: Launcher>(
             return Ok(());
         }
         let unfit = names.entry(key).or_default();
-        if let Some(reason) = program.inspect(kind, name, args)? {
+        if let Some(reason) = program.inspect(kind, name, args, false)? {
             unfit.get_or_insert_with(|| Unfit::new(kind, name, reason)).count += 1;
         }
         Ok(())

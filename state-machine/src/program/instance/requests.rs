@@ -23,6 +23,9 @@ struct Question<'a> {
     kind: WorkKind,
     name: &'a str,
     args: &'a RawValue,
+    /// The program must read the arguments by the same rules as in the attempt that follows.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    without_edition: bool,
 }
 
 impl<L: Launcher> Instance<L> {
@@ -83,13 +86,14 @@ impl<L: Launcher> Instance<L> {
         kind: WorkKind,
         name: &str,
         args: &RawValue,
+        without_edition: bool,
     ) -> Result<Option<String>, MachineError> {
         let running = self.running()?;
         if !self.can_inspect()? {
             return Ok(None);
         }
         let (op, id) = ("inspect", running.new_id());
-        let mut json = serde_json::to_vec(&Question { op, kind, name, args })
+        let mut json = serde_json::to_vec(&Question { op, kind, name, args, without_edition })
             .expect("strings and numbers can be encoded");
         // In JSON, they can only be white space.
         json.retain(|byte| *byte != b'\n' && *byte != b'\r');
