@@ -2,7 +2,7 @@ from datetime import timedelta
 
 from outrigger import App, Transaction
 
-app = App("users", edition=2027, migrations={
+app = App("users", migrations={
     "1": "CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT NOT NULL) STRICT",
     "2": "ALTER TABLE users ADD COLUMN domain TEXT"})
 

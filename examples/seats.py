@@ -1,6 +1,6 @@
 from outrigger import App, Reader, Refused, Transaction
 
-app = App("seats", migrations={"1": "CREATE TABLE seats (seat INTEGER PRIMARY KEY, guest TEXT) STRICT"}, edition=2027)
+app = App("seats", migrations={"1": "CREATE TABLE seats (seat INTEGER PRIMARY KEY, guest TEXT) STRICT"})
 
 
 @app.command

@@ -9,7 +9,7 @@ from sqlmodel import Field, Relationship, Session, SQLModel, col, func, select
 
 from outrigger import App, Reader, Transaction
 
-app = App("invoices", migrations="migrations", edition=2027)
+app = App("invoices", migrations="migrations")
 SLICE = 100
 
 

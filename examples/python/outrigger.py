@@ -1678,8 +1678,6 @@ class Client:
     copy, it opens its own session.
     """
 
-    _ca_file = _token_file = None  # A pickle of an earlier release lacks them.
-
     def __init__(self, endpoints=("127.0.0.1:6003",), timeout=30, token=None, *,
                  ca_file=None, token_file=None):
         _http()  # Not in the first request, when other threads may fork.
@@ -1688,6 +1686,7 @@ class Client:
         if not self._urls:
             raise ValueError("no endpoints: name at least one node, as host:port")
         self._timeout, self._token = timeout, token
+        self._ca_file = self._token_file = None
         self._links = {}  # By process.
 
         if token and token_file:

@@ -10,7 +10,7 @@ from msgspec import Meta
 
 from outrigger import App, Effect, Flow, Reader, Refused, Transaction, Workflow
 
-app = App("shop", migrations="migrations", edition=2027)
+app = App("shop", migrations="migrations")
 Name = Annotated[str, Meta(max_length=200)]
 
 

@@ -4,7 +4,6 @@
 """
 
 # ruff: noqa: F401 (See the end of this file.)
-import sys as _sys
 from typing import Any
 
 from ._base.effect import Effect
@@ -37,8 +36,8 @@ from ._own_state import DurableMachine, Entry, Machine, Simulation, _Agenda, run
 from ._program.app import App
 from ._sandbox import Sandbox
 from ._values.arguments import InvalidValue
-from ._values.money import FloatWarning
 from ._values.names import dropped, named
+from ._values.sql import FloatWarning
 
 __all__ = [
     "Answer", "App", "AppClient", "AsyncAppClient", "Cancelled", "Client", "CommandFailed", "Committed",
@@ -53,7 +52,3 @@ __all__ = [
 # the module that the class names, so this module imports `Any`, `T`, `_Agenda` and `_Session`.
 for _name in __all__:
     globals()[_name].__module__ = __name__
-
-# Up to 0.1.20, a pickle of a public class named one of these modules.
-for _name in "_app", "_flow", "_money", "_tables", "_types":
-    _sys.modules[f"{__name__}.{_name}"] = _sys.modules[__name__]

@@ -46,8 +46,6 @@ _KEEP_DECIMALS = {"and", "or", "not", "in", "between", "case", "when", "then", "
 class _Uuid(types.Uuid[Any]):
     def bind_processor(self, dialect: Any) -> Callable[[Any], Any]:
         """PostgreSQL also takes a text, in any spelling."""
-        if not (self.as_uuid or dialect.edition):
-            return super().bind_processor(dialect)  # type: ignore[return-value]
         return lambda value: None if value is None else (uuid.UUID(value) if isinstance(value, str) else value).hex
 
 
@@ -85,9 +83,10 @@ class _DdlCompiler(SQLiteDDLCompiler):
 
     def visit_create_index(self, create: Any, *more: Any, **kw: Any) -> str:
         texts = [it.text for it in create.element.expressions if isinstance(it, elements.TextClause)]
-        if Kinds(self.dialect).has_edition and re.search(r"(?i)\b(lower|upper)\s*\(", " ".join(texts)):
-            raise TypeError(f"in the text of the index {create.element.name}, lower and upper know only ASCII, and would not "
-                            "serve func.lower or func.upper. Write unicode_lower or unicode_upper there")
+        if re.search(r"(?i)\b(lower|upper)\s*\(", " ".join(texts)):
+            Kinds(self.dialect).refuse(
+                f"in the text of the index {create.element.name}, lower and upper know only ASCII, and would not "
+                "serve func.lower or func.upper. Write unicode_lower or unicode_upper there")
         return super().visit_create_index(create, *more, **kw)
 
     def get_column_default_string(self, column: Any) -> str | None:
@@ -152,11 +151,7 @@ class Dialect(SQLiteDialect):
     colspecs = util.update_copy(SQLiteDialect.colspecs, {
         types.Numeric: decimals.Numeric, types.Float: types.Float, types.DateTime: _times.DateTime, types.Uuid: _Uuid})
     ischema_names = util.update_copy(SQLiteDialect.ischema_names, {"DECIMAL_TEXT": types.NUMERIC})
-
-    def __init__(self, edition: int | None = None, **options: Any) -> None:
-        """The edition belongs to the dialect, because its engine keeps the compiled statements."""
-        super().__init__(**options)
-        self.edition = edition
+    describes_existing_tables = False  # See `Kinds.refuse`.
 
     @classmethod
     def import_dbapi(cls) -> Any:

@@ -21,10 +21,10 @@ from ._client.app_clients import Caller
 from ._functions.refusals import refusal
 from ._functions.transaction import EPOCH, MILLISECOND, Reader, Transaction, Workflow
 from ._program.app import App
-from ._program.conversation import LEVEL_OF_EDITIONS, Request, read_request, send
+from ._program.conversation import Request, read_request, send
 from ._values import carrier
 from ._values.arguments import encode
-from ._values.sql import Values, with_amounts
+from ._values.sql import rules_of
 from .dbapi import SandboxConnection
 
 # pyright: reportPrivateUsage=false
@@ -118,7 +118,7 @@ class Sandbox(Caller):
             request.pop("amounts", None)  # An operator always gets them.
             return msgspec.json.decode(self._exchange(True, f"outrigger.sql {encode(request).decode()}", {}))
 
-        return Reader(ask, 0, self._with_amounts(Values(self._app._times))).sql(statement, *values)
+        return Reader(ask, 0).sql(statement, *values)
 
     def connect(self) -> SandboxConnection:
         """Returns a DB-API connection that may write and create tables. Commit before the next call of the app.
@@ -133,7 +133,7 @@ class Sandbox(Caller):
             self._order(execute=[request["sql"], request["values"]])
             return msgspec.json.decode(self._last["value"])
 
-        return SandboxConnection(Reader(ask, 0, self._with_amounts(self._app._rules(LEVEL_OF_EDITIONS))))
+        return SandboxConnection(Reader(ask, 0))
 
     @property
     def now(self) -> datetime:
@@ -187,7 +187,7 @@ class Sandbox(Caller):
         """
         if not (found := next((it for it in self._last["effects"] if it["id"] == effect.id), None)):
             raise ValueError(f"{effect} does not wait")
-        rules = self._app._rules(LEVEL_OF_EDITIONS, not found.get("without_edition"))
+        rules = rules_of(found["without_edition"])
         text = carrier.write_result(self._effect(effect.name), result, rules).decode() if error is None else None
         self._order(finish={"effect": effect.id, "result": text, "error": error})
 
@@ -234,9 +234,6 @@ class Sandbox(Caller):
 
     def __exit__(self, *_: object) -> None:
         self.close()
-
-    def _with_amounts(self, rules: Values) -> Values:
-        return with_amounts(rules, True, bool(self._app._edition)) if self._last.get("amounts") else rules
 
     def _effect(self, name: str) -> Any:
         return self._app._describe("effect", name)

@@ -44,7 +44,7 @@ def next_migration(app: App, metadata: MetaData, *, add_limits: bool = False) ->
 def _generate(app: App, metadata: MetaData, add_limits: bool = False) -> tuple[str, list[str]]:
     """Also returns notes on what differs from the models, and stays so."""
     with Sandbox(app) as sandbox, engine(sandbox).connect() as connection:
-        schema, migration = _Schema(connection, bool(app._edition)), Migration(stops_at_drops=bool(app._edition))
+        schema, migration = _Schema(connection), Migration()
         named = {it.name.lower(): it for it in metadata.tables.values() if it.name.lower() not in schema.without_models}
         models = {key: Declared.of(it, connection.dialect) for key, it in named.items()}
         keys = {key: it.table.key for key, it in models.items()}
@@ -90,7 +90,7 @@ def _write(migration: Migration, schema: _Schema, models: dict[str, Declared], c
             _stop_at_users(migration, schema, changes[key])
         else:
             migration.statements += model.creation()
-        migration.notes += model.counter_notes(changes[key].added if key in changes else model.columns)
+        model.check_counters(changes[key].added if key in changes else model.columns)
         migration.notes += model.index_notes(wanted)
         migration.statements += [it.sql for it in [*again, *wanted.values()] if it.table == key]
 
@@ -106,8 +106,8 @@ def _stop_at_users(migration: Migration, schema: _Schema, change: Change) -> Non
 class _Schema:
     """What the app's migrations have created. Its keys are names in lower case."""
 
-    def __init__(self, connection: Connection, has_edition: bool) -> None:
-        self._run, self._has_edition = connection.exec_driver_sql, has_edition
+    def __init__(self, connection: Connection) -> None:
+        self._run = connection.exec_driver_sql
         self._mentions = dict[str, frozenset[str]]()  # The names in each view and each trigger.
         self._inspector, self._alembic = sa.inspect(connection), MigrationContext.configure(connection).impl
         self.tables, self.indexes = dict[str, Table](), dict[str, Index]()
@@ -130,7 +130,7 @@ class _Schema:
     def has_other_type(self, table: Table, model: Declared, column: Column) -> bool:
         """Alembic knows which names mean the same, such as INT and INTEGER. But it passes over a length that only one side has."""
         is_narrow = kind_of(model.table.columns[column.name.lower()]) in ("decimal", "enum", "uuid")
-        if self._has_edition and is_narrow and kind_of(column) in ("decimal", "text"):
+        if is_narrow and kind_of(column) in ("decimal", "text"):
             return True
         old = next(it["type"] for it in self._inspector.get_columns(table.name) if it["name"] == column.name)
         new = model.columns[column.name.lower()]

@@ -126,9 +126,8 @@ class Connection:
         try:
             if isinstance(parameters, Mapping):
                 statement, parameters = by_position(statement, [parameters] if parameters else [])
-            rules = self._tables._values
-            request = {"sql": statement, "values": [*map(rules.to_sql, parameters)]}
-            answer = self._tables._request(request | {"amounts": True} if rules.has_exact_amounts else request)
+            values = [*map(self._tables._values.to_sql, parameters)]
+            answer = self._tables._request({"sql": statement, "values": values, "amounts": True})
             self._statements.append(statement)
             return answer
         except (Refused, SqlError, TypeError) as error:
@@ -174,8 +173,6 @@ class Cursor:
 
     @property
     def lastrowid(self) -> int | None:
-        if self._answer.get("changes") and "last_rowid" not in self._answer:
-            raise NotSupportedError("lastrowid needs level 10: upgrade all nodes")
         rowid: int | None = from_sql([self._answer.get("last_rowid")])[0]
         return rowid
 

@@ -21,9 +21,7 @@ from ._base.errors import Refused
 from ._client.app_clients import AppClient, AsyncAppClient
 from ._functions.transaction import NotFound, Reader, SqlError, Transaction
 from ._orm.reading import ReadingConnection, async_sender, sender
-from ._program.app import _EDITION
 from ._sandbox import Sandbox
-from ._values import money
 
 if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncEngine
@@ -59,7 +57,7 @@ def session(tables: Reader, kind: type[Session] | None = None) -> Session:
 
 def engine(sandbox: Sandbox) -> Engine:
     """Returns an engine for the tables of a test. It may create tables, and commit."""
-    return create_engine(_URL, creator=sandbox.connect, edition=sandbox._app._edition)
+    return create_engine(_URL, creator=sandbox.connect)
 
 
 def read_only_engine(client: AppClient | AsyncAppClient | Sandbox) -> Engine:
@@ -67,7 +65,7 @@ def read_only_engine(client: AppClient | AsyncAppClient | Sandbox) -> Engine:
 
     Each statement sees all commands that have been answered, so two statements can see different states.
     """
-    return create_engine(_URL, creator=lambda: ReadingConnection(sender(client)), poolclass=pool.NullPool, edition=_EDITION)
+    return create_engine(_URL, creator=lambda: ReadingConnection(sender(client)), poolclass=pool.NullPool)
 
 
 def async_read_only_engine(client: AppClient | AsyncAppClient | Sandbox) -> AsyncEngine:
@@ -77,14 +75,14 @@ def async_read_only_engine(client: AppClient | AsyncAppClient | Sandbox) -> Asyn
     )
 
     return AsyncEngine(create_engine(_ASYNC_URL, creator=lambda: ReadingConnection(async_sender(client)),
-                                     poolclass=pool.NullPool, edition=_EDITION))
+                                     poolclass=pool.NullPool))
 
 
 @functools.cache
-def _engine(has_edition: bool) -> Engine:
+def _engine() -> Engine:
     """All commands share it, for its cache of statements."""
     return create_engine(_URL, creator=lambda: dbapi.connect(_opening.get()), poolclass=pool.NullPool,
-                         hide_parameters=True, edition=_EDITION if has_edition else None)
+                         hide_parameters=True)
 
 
 @functools.cache
@@ -109,7 +107,7 @@ class _Part:
     def __init__(self, tables: Reader, kind: Any) -> None:
         token = _opening.set(tables)
         try:
-            self._connection = _engine(money.is_strict()).connect()
+            self._connection = _engine().connect()
         finally:
             _opening.reset(token)
         self._tables, self._blocks = tables, list[Any]()  # The savepoint of each open `with` block.

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from support import judge_postgres
-from support.workflows import Shop, version
+from support.workflows import Shop, ShopWithoutEdition, version
 
 
 def pytest_collection_finish() -> None:
@@ -27,8 +27,9 @@ def postgres() -> Iterator[judge_postgres.Postgres]:
 def shop_with() -> Iterator[Any]:
     shops: list[Shop] = []
 
-    def open_shop(*program: str, edition: int | None = None) -> Shop:
-        shops.append(Shop(version(*program, edition=edition)["app"]))
+    def open_shop(*program: str, without_edition: bool = False) -> Shop:
+        kind = ShopWithoutEdition if without_edition else Shop
+        shops.append(kind(version(*program)["app"]))
         return shops[-1]
 
     yield open_shop

@@ -12,7 +12,7 @@ from outrigger.alembic import main, next_migration
 from outrigger.sqlalchemy import engine
 from sqlalchemy.dialects import postgresql
 
-from outrigger import App, FloatWarning, Sandbox
+from outrigger import App, Sandbox
 
 
 def test_alembic_writes_the_next_migration_and_keeps_what_it_does_not_know() -> None:
@@ -25,7 +25,7 @@ def test_alembic_writes_the_next_migration_and_keeps_what_it_does_not_know() -> 
         sa.Column("price", sa.Numeric(10, 2), index=True),
     )
     first = (
-        next_migration(App("test", {}, times="sqlite"), models)
+        next_migration(App("test", {}), models)
         + """
         INSERT INTO item (name, price) VALUES ('tea', '9.990');
         CREATE VIRTUAL TABLE words USING fts5(name); CREATE INDEX lower_names ON item (lower(name));
@@ -33,8 +33,8 @@ def test_alembic_writes_the_next_migration_and_keeps_what_it_does_not_know() -> 
     )
     item.c.price.nullable = False  # SQLite cannot change that without a new table.
     item.append_column(sa.Column("note", sa.Text))
-    second = next_migration(App("test", {"1": first}, times="sqlite"), models)
-    app = App("test", {"1": first, "2": second}, times="sqlite")
+    second = next_migration(App("test", {"1": first}), models)
+    app = App("test", {"1": first, "2": second})
     assert next_migration(app, models) == ""
     with Sandbox(app) as box:
         assert box.sql("SELECT name, price, note FROM item WHERE price < 100") == [
@@ -49,6 +49,7 @@ def test_rebuilt_table_keeps_its_clauses_and_views_and_gets_exact_money() -> Non
         CREATE TABLE account (id INTEGER PRIMARY KEY AUTOINCREMENT, mail TEXT COLLATE NOCASE, old INTEGER UNIQUE,
             balance NUMERIC(10, 2), CHECK (balance >= 0));
         CREATE VIEW mails AS SELECT mail FROM account; INSERT INTO account VALUES (1, 'Ann', 1, 119.10 - 119)"""
+    earlier = {"1": first, "2": "-- outrigger: has run 1"}
     models = sa.MetaData()
     sa.Table("bank", models, sa.Column("id", sa.Integer, primary_key=True))
     sa.Table(
@@ -59,13 +60,13 @@ def test_rebuilt_table_keeps_its_clauses_and_views_and_gets_exact_money() -> Non
         sa.Column("old", sa.Integer, unique=True),
         sa.Column("balance", sa.Numeric(10, 2)),
         sa.Column("bank", sa.ForeignKey("bank.id")),
-        sa.Index("lower_mails", sa.text("lower(mail)")),
+        sa.Index("lower_mails", sa.text("unicode_lower(mail)")),
     )
-    second = next_migration(App("test", {"1": first}, times="sqlite"), models)
+    second = next_migration(App("test", earlier), models)
     assert "--" not in second and all(
         it in second for it in ("AUTOINCREMENT", "balance >= 0", "lower_mails")
     ), second
-    app = App("test", {"1": first, "2": second}, times="sqlite")
+    app = App("test", {**earlier, "3": second})
     assert (third := next_migration(app, models)) == "", second + third
     with Sandbox(app) as box:
         assert box.sql(
@@ -88,9 +89,9 @@ def test_rebuilt_table_keeps_its_counter_its_cascade_and_the_collation_of_an_ind
         sa.Column("team", sa.ForeignKey("team.id")),
         sa.Index("mails", "mail", unique=True),
     )
-    second = next_migration(App("test", {"1": first}, times="sqlite"), models)
+    second = next_migration(App("test", {"1": first}), models)
     third = "INSERT OR IGNORE INTO user (mail) VALUES ('c'), ('A')"
-    with Sandbox(App("test", {"1": first, "2": second, "3": third}, times="sqlite")) as box:
+    with Sandbox(App("test", {"1": first, "2": second, "3": third})) as box:
         assert box.sql("SELECT id, mail FROM user ORDER BY id") == [(1, "a"), (3, "c")], second
         assert box.sql("SELECT on_delete FROM pragma_foreign_key_list('user')") == [("CASCADE",)]
 
@@ -106,14 +107,14 @@ def test_new_column_gets_the_default_of_its_model_and_a_loss_is_named() -> None:
         sa.Column("title", sa.Text, nullable=False, default="it's :new"),
         sa.Column("price", sa.Numeric(10, 2), nullable=False, default=Decimal("0.00")),
     )
-    second = next_migration(App("test", first, times="sqlite"), post.metadata)
+    second = next_migration(App("test", first), post.metadata)
     assert "post.old is dropped" in second and "other has no model" in second
-    with Sandbox(App("test", {**first, "2": second}, times="sqlite")) as box:
+    with Sandbox(App("test", {**first, "2": without_stops(second)})) as box:
         assert box.sql("SELECT * FROM post") == [(1, "it's :new", "0.00")]
 
 
 def app_with(*migrations: str) -> App:
-    return App("test", {str(at): it for at, it in enumerate(migrations, 1)}, edition=2027)
+    return App("test", {str(at): it for at, it in enumerate(migrations, 1)})
 
 
 def models_with(*parts: Any, **options: Any) -> sa.MetaData:
@@ -186,7 +187,7 @@ def test_lossy_change_of_a_type_stops_until_a_person_has_decided(
         ("CREATE VIRTUAL TABLE s USING fts5(old, content = t)", "the search s would"),
     ],
 )
-def test_with_the_edition_a_drop_stops_at_data_and_at_its_users(more: str, reason: str) -> None:
+def test_drop_stops_at_data_and_at_its_users(more: str, reason: str) -> None:
     first = f"CREATE TABLE t (id INTEGER PRIMARY KEY, old TEXT); {more}"
     with pytest.raises(RuntimeError, match=reason):
         Sandbox(app_with(first, next_migration(app_with(first), models_with(key()))))
@@ -202,7 +203,7 @@ def test_change_of_a_type_stops_at_a_view_that_was_written_for_the_old_type() ->
 
 def test_unique_constraint_that_would_let_nulls_repeat_is_refused() -> None:
     unique = sa.UniqueConstraint("a", postgresql_nulls_not_distinct=True)
-    with pytest.warns(FloatWarning), pytest.raises(TypeError, match="coalesce"):
+    with pytest.raises(TypeError, match="coalesce"):
         next_migration(app_with(), models_with(sa.Column("a", sa.Integer), unique))
 
 
@@ -395,10 +396,10 @@ def test_new_column_whose_default_only_python_computes_stops_with_a_recipe() -> 
 
 
 @pytest.mark.parametrize("is_by_hand", [False, True])
-def test_index_on_lower_follows_the_queries_into_the_edition(is_by_hand: bool) -> None:
+def test_index_on_lower_of_an_earlier_release_follows_the_queries(is_by_hand: bool) -> None:
     mail = sa.Column("mail", sa.Text)
     models = models_with(key(), mail, sa.Index("mails", sa.func.lower(mail), unique=True))
-    first = next_migration(App("test", {}, times="sqlite"), models)
+    first = next_migration(app_with(), models).replace("unicode_lower", "lower")
     first = first.replace("/* model */", "") if is_by_hand else first
     app = app_with(first, next_migration(app_with(first), models))
     assert next_migration(app, models) == ""
@@ -437,10 +438,9 @@ def test_formulas_of_an_earlier_release_give_no_migration() -> None:
     assert next_migration(app_with(first), models) == ""
 
 
-def test_edition_refuses_an_inexact_formula_only_in_a_table_that_is_written() -> None:
+def test_inexact_formula_is_refused_only_in_a_table_that_is_written() -> None:
     first = "CREATE TABLE t (a DECIMAL_TEXT COLLATE decimal, CHECK (a * 2 > 1))"
     models = models_with(sa.Column("a", sa.Numeric), sa.CheckConstraint("a * 2 > 1"))
-    with pytest.warns(FloatWarning):
-        assert next_migration(app_with(first, "-- outrigger: has run 1"), models) == ""
-    with pytest.warns(FloatWarning), pytest.raises(TypeError, match="float"):
+    assert next_migration(app_with(first, "-- outrigger: has run 1"), models) == ""
+    with pytest.raises(TypeError, match="float"):
         next_migration(app_with(), models)

@@ -10,8 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from outrigger._program.conversation import Request
-from outrigger._values.money import strictness
 from support.cluster import dev, harness
 from support.pages import blocks
 
@@ -19,7 +17,6 @@ from outrigger import (
     App,
     AppClient,
     ConstraintFailed,
-    FloatWarning,
     InvalidValue,
     Refused,
     Sandbox,
@@ -31,10 +28,8 @@ TABLES = """CREATE TABLE lines (entry INTEGER, account TEXT, amount TEXT COLLATE
 RENAMED = "SELECT sum(x) AS total FROM (SELECT amount AS x FROM lines)"
 
 
-def in_command(
-    work: Callable[[Transaction], Any], tables: str = TABLES, edition: int | None = 2027
-) -> Any:
-    app, found = App("amounts", {"1": tables}, edition=edition), []
+def in_command(work: Callable[[Transaction], Any], tables: str = TABLES) -> Any:
+    app, found = App("amounts", {"1": tables}), []
 
     @app.command
     def run(tx: Transaction) -> None:
@@ -73,36 +68,20 @@ def test_column_of_amounts_takes_only_numbers(value: object) -> None:
         in_command(lambda tx: tx.sql("UPDATE lines SET amount = ? WHERE entry = ?", value, 1))
 
 
-def test_program_without_the_edition_compares_a_decimal_as_a_number_and_is_warned_of_floats() -> (
-    None
-):
-    assert in_command(lambda tx: tx.sql("SELECT ? > 0", Decimal(-5)), edition=None) == [(0,)]
-    with pytest.warns(FloatWarning, match="decimal_mul"):
-        assert in_command(lambda tx: tx.sql("SELECT 2 * ?", Decimal("0.5")), edition=None) == [
-            (1.0,)
-        ]
+def test_new_program_keeps_its_cents_and_compares_its_times() -> None:
+    """Without `edition=2027`, the sum was 0.30000000000000004, and `tx.now` was later than the present."""
+
+    def deposit(tx: Transaction) -> tuple[str, bool]:
+        tx.sql("UPDATE lines SET amount = amount + ? WHERE account = 'a'", Decimal("0.20"))
+        balance = tx.one(str, "SELECT amount FROM lines WHERE account = 'a'")
+        return balance, tx.one(bool, "SELECT ? <= CURRENT_TIMESTAMP", tx.now)
+
+    assert in_command(deposit) == ("0.30", True)
 
 
-@pytest.mark.parametrize(
-    ("amounts", "level", "sent"), [(False, 13, "5"), (True, 13, {"decimal": "5"})]
-)
-def test_package_keeps_its_guard_until_the_node_computes_exactly(
-    amounts: bool, level: int, sent: Any
-) -> None:
-    app, asked = App("amounts", {}, edition=2027), []
-
-    @app.command
-    def pay(tx: Transaction) -> None:
-        tx.sql("SELECT ?", Decimal(5))
-        tx.sql("UPDATE lines SET amount = amount - ?", Decimal(5))
-
-    def ask(request: dict[str, Any]) -> dict[str, Any]:
-        asked.append(request)
-        return {"rows": [], "columns": [], "changes": 0}
-
-    with strictness(True), pytest.raises(TypeError, match="decimal_sub"):
-        app._call(Request(kind="command", name="pay", level=level, amounts=amounts), ask)
-    assert asked == [{"sql": "SELECT ?", "values": [sent]}]
+def test_float_is_not_read_as_a_decimal() -> None:
+    with pytest.raises(TypeError, match="as a float, and it is read as a Decimal"):
+        in_command(lambda tx: tx.one(Decimal, "SELECT 0.1 + 0.2"))
 
 
 def test_statements_of_the_manual_run() -> None:
@@ -135,9 +114,7 @@ def test_rule_of_the_manual_keeps_debits_equal_to_credits() -> None:
 def test_operator_computes_exactly(tmp_path: Path) -> None:
     program = tmp_path / "app/ledger.py"
     program.parent.mkdir()
-    program.write_text(
-        f"from outrigger import App\nApp('ledger', {{'1': {TABLES!r}}}, edition=2027).run()"
-    )
+    program.write_text(f"from outrigger import App\nApp('ledger', {{'1': {TABLES!r}}}).run()")
 
     def outrigger(*words: str) -> str:
         return subprocess.check_output(
@@ -161,12 +138,8 @@ def test_parameter_with_a_name_is_an_amount_in_each_place() -> None:
     assert in_command(lambda tx: tx.one(int, select, {"least": "9", "most": "10"})) == 2
 
 
-def test_decimal_that_is_no_number_is_refused_only_as_an_amount() -> None:
-    store = "UPDATE lines SET {} = ? WHERE account = 'a' RETURNING account"
-
-    def work(tx: Transaction) -> str:
-        with pytest.raises(InvalidValue):
-            tx.sql(store.format("amount"), Decimal("NaN"))
-        return tx.one(str, store.format("account"), Decimal("NaN"))
-
-    assert in_command(work) == "NaN"
+@pytest.mark.parametrize("statement", ["UPDATE lines SET amount = ?", "SELECT 1 + ?"])
+@pytest.mark.parametrize("value", ["NaN", "Infinity"])
+def test_decimal_that_is_no_number_is_refused(statement: str, value: str) -> None:
+    with pytest.raises(InvalidValue, match="not a finite number"):
+        in_command(lambda tx: tx.sql(statement, Decimal(value)))

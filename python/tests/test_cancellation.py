@@ -53,14 +53,12 @@ def end_of(shop: Shop) -> tuple[str, bool]:
     return found.state, found.cancelled_too_late
 
 
-@pytest.mark.parametrize(("began", "now", "mails", "end"), [
-    (2027, 2027, 1, ("cancelled", False)), (2027, None, 1, ("cancelled", False)),
-    (None, None, 49, ("done", True)), (None, 2027, 49, ("done", True))])
+@pytest.mark.parametrize(("without_edition", "mails", "end"), [(False, 1, ("cancelled", False)), (True, 49, ("done", True))])
 def test_mailing_that_has_handled_a_refusal_keeps_the_rule_with_which_it_began(
-        shop_with: Any, began: int | None, now: int | None, mails: int, end: Any) -> None:
+        shop_with: Any, without_edition: bool, mails: int, end: Any) -> None:
     """Found from outside: 45 more mails went out, and the state was `done`."""
-    shop = shop_with(MAILING, edition=began).start()
-    shop.change(MAILING, edition=now)
+    shop = shop_with(MAILING, without_edition=without_edition).start()
+    shop.change(MAILING)
     shop.finish(shop.effects[0], error="it bounces")
     cancel(shop)
     assert (len(finish_all(shop)), end_of(shop)) == (mails, end)
@@ -70,7 +68,7 @@ def test_sandbox_that_is_called_inside_a_handler_sees_no_compensation(shop_with:
     try:
         raise Refused("of the test")
     except Refused:
-        shop = shop_with(MAILING, edition=2027).start()
+        shop = shop_with(MAILING).start()
         cancel(shop)
         assert (finish_all(shop), end_of(shop)) == (["charge"], ("cancelled", False))
 
@@ -78,7 +76,7 @@ def test_sandbox_that_is_called_inside_a_handler_sees_no_compensation(shop_with:
 @pytest.mark.parametrize("handler", ["except Refused:", "finally:"])
 def test_refund_that_a_helper_retries_is_finished(shop_with: Any, handler: str) -> None:
     shop = shop_with(f"try:\n await flow.effect(charge, order)\n{handler}\n await retry(flow, order)\n"
-                     " await flow.call(release, order)\nawait flow.effect(ask_for_review, order)", RETRY, edition=2027).start()
+                     " await flow.call(release, order)\nawait flow.effect(ask_for_review, order)", RETRY).start()
     shop.finish(shop.effects[0], error="declined")
     cancel(shop)
     for _ in range(2):
@@ -90,14 +88,14 @@ def test_refund_that_a_helper_retries_is_finished(shop_with: Any, handler: str) 
 
 def test_exception_that_follows_from_a_refusal_is_compensated_too(shop_with: Any) -> None:
     shop = shop_with("try:\n try:\n  await flow.effect(charge, order)\n except GivenUp as error:\n  raise KeyError from error\n"
-                     "except KeyError:\n await flow.effect(refund, order)\n await flow.call(release, order)", edition=2027).start()
+                     "except KeyError:\n await flow.effect(refund, order)\n await flow.call(release, order)").start()
     shop.finish(shop.effects[0], error="declined")
     cancel(shop)
     assert (finish_all(shop), shop.done, end_of(shop)) == (["refund"], ["release"], ("done", True))
 
 
 def test_receive_inside_a_handler_is_interrupted(shop_with: Any) -> None:
-    shop = shop_with("try:\n await flow.receive(Shipped, DAY)\nexcept TimedOut:\n await flow.receive(Shipped)", edition=2027).start()
+    shop = shop_with("try:\n await flow.receive(Shipped, DAY)\nexcept TimedOut:\n await flow.receive(Shipped)").start()
     shop.advance(DAY)
     cancel(shop)
     assert end_of(shop) == ("cancelled", False)
@@ -106,16 +104,16 @@ def test_receive_inside_a_handler_is_interrupted(shop_with: Any) -> None:
 @pytest.mark.parametrize("errors", [(None, None), (None, "stopped"), ("stopped", "stopped")])
 def test_cancellation_during_all_is_delivered_once_and_compensated(shop_with: Any, errors: Any) -> None:
     shop = shop_with("try:\n await flow.all(flow.effect(charge, 1), flow.effect(charge, 2))\n await flow.effect(ask_for_review, 1)\n"
-                     "except Cancelled:\n await flow.all(flow.effect(refund, 1), flow.effect(refund, 2))\n raise", edition=2027).start()
+                     "except Cancelled:\n await flow.all(flow.effect(refund, 1), flow.effect(refund, 2))\n raise").start()
     cancel(shop)
     for effect, error in zip(shop.effects, errors):
         shop.finish(effect, "receipt", error)
     assert (finish_all(shop), end_of(shop)) == (["refund", "refund"], ("cancelled", False))
 
 
-@pytest.mark.parametrize("edition", [None, 2027])
-def test_cancellation_during_the_last_step_comes_too_late(shop_with: Any, edition: int | None) -> None:
-    shop = shop_with("await flow.effect(charge, order)", edition=edition).start()
+@pytest.mark.parametrize("without_edition", [False, True])
+def test_cancellation_during_the_last_step_comes_too_late(shop_with: Any, without_edition: bool) -> None:
+    shop = shop_with("await flow.effect(charge, order)", without_edition=without_edition).start()
     assert not shop.effects[0].is_cancelled
     cancel(shop)
     assert shop.effects[0].is_cancelled
@@ -146,7 +144,7 @@ def test_child_that_fails_in_its_compensation_lets_its_parent_go_on(shop_with: A
 @pytest.mark.skipif(sys.version_info < (3, 11), reason="Python 3.10 has no groups of exceptions")
 def test_handler_of_a_group_of_refusals_compensates(shop_with: Any) -> None:
     shop = shop_with("try:\n await flow.effect(charge, order)\nexcept* GivenUp:\n await flow.call(note, 'a')\n"
-                     " await flow.effect(refund, order)\n await flow.call(release, order)", edition=2027).start()
+                     " await flow.effect(refund, order)\n await flow.call(release, order)").start()
     shop.finish(shop.effects[0], error="declined")
     cancel(shop)
     assert (finish_all(shop), shop.done) == (["refund"], ["a", "release"])

@@ -3,10 +3,8 @@
 import asyncio
 import contextlib
 import importlib
-import re
 import sqlite3
 import subprocess
-import sys
 from collections.abc import Iterator
 from datetime import timedelta
 from decimal import Decimal
@@ -26,9 +24,6 @@ from outrigger import (
     Sandbox,
     Unavailable,
 )
-
-SEATS = re.sub(r', (times="sqlite"|edition=2027)', ", OPTION", (ROOT / "examples/seats.py").read_text())
-ADVICE = "Write App(…, edition=2027), and convert stored times"
 
 
 @pytest.fixture(scope="module")
@@ -66,24 +61,6 @@ def test_answers_of_a_node_need_no_slow_parser(endpoint: str) -> None:
         with mock.patch("http.client.HTTPResponse.begin", side_effect=AssertionError):
             assert client.call(shop.restock, "mint", Decimal(1), 1) == 2
             assert client.query(shop.orders, "nobody") == []
-
-
-@pytest.mark.parametrize(("times", "warnings"), [("", 1), (', times="rfc3339"', 0)])
-def test_check_warns_once_of_an_app_that_chooses_no_text_for_times(
-    tmp_path: Path, times: str, warnings: int
-) -> None:
-    (tmp_path / "seats.py").write_text(SEATS.replace(", OPTION", times))
-    (tmp_path / "commands").write_text('book {"seat": 7, "guest": "ann"}')
-    words = ["outrigger", "check", "--commands=commands", "--", sys.executable, "seats.py"]
-    output = subprocess.check_output(words, cwd=tmp_path, stderr=subprocess.STDOUT, text=True)
-    assert (output.count("warning: "), output.count(ADVICE)) == (warnings, warnings)
-
-
-@pytest.mark.first_python
-def test_dev_warns_once_for_all_nodes(tmp_path: Path) -> None:
-    (tmp_path / "seats.py").write_text(SEATS.replace(", OPTION", ""))
-    with dev(tmp_path, tmp_path / "seats.py", nodes=2) as (_, output):
-        assert (output.count("warning: "), output.count(ADVICE)) == (1, 1)
 
 
 def test_tasks_share_a_client(endpoint: str) -> None:

@@ -29,17 +29,12 @@ def table_with(*columns: sa.Column[Any]) -> sa.Table:
     return sa.Table("t", sa.MetaData(), sa.Column("id", sa.Integer, primary_key=True), *columns)
 
 
-def app_of(*migrations: str, edition: int | None = 2027) -> App:
-    return App(
-        "columns",
-        {str(number): sql for number, sql in enumerate(migrations)},
-        edition=edition,
-        times="sqlite",
-    )
+def app_of(*migrations: str) -> App:
+    return App("columns", {str(number): sql for number, sql in enumerate(migrations)})
 
 
-def app_for(table: sa.Table, edition: int | None = 2027) -> App:
-    return app_of(next_migration(app_of(edition=edition), table.metadata), edition=edition)
+def app_for(table: sa.Table) -> App:
+    return app_of(next_migration(app_of(), table.metadata))
 
 
 @contextlib.contextmanager
@@ -60,7 +55,6 @@ def history(*steps: sa.Table | str) -> App:
     return app_of(*migrations)
 
 
-@pytest.mark.parametrize("edition", [None, 2027])
 @pytest.mark.parametrize(
     ("type_", "text", "value", "wrong"),
     [
@@ -74,10 +68,10 @@ def history(*steps: sa.Table | str) -> App:
     ],
 )
 def test_column_takes_a_text_only_if_its_model_can_read_it(
-    edition: int | None, type_: Any, text: str, value: Any, wrong: str
+    type_: Any, text: str, value: Any, wrong: str
 ) -> None:
     table = table_with(sa.Column("x", type_))
-    with connected(app_for(table, edition)) as db:
+    with connected(app_for(table)) as db:
         for expression in sa.literal, sa.func.trim:
             insert = table.insert().returning(table.c.x)
             assert db.scalar(insert.values(x=expression(text))) == value
@@ -86,11 +80,10 @@ def test_column_takes_a_text_only_if_its_model_can_read_it(
                 db.execute(insert.values(x=expression(wrong)))
 
 
-@pytest.mark.parametrize("edition", [None, 2027])
-def test_float_in_arithmetic_of_integers_is_no_overflow(edition: int | None) -> None:
+def test_float_in_arithmetic_of_integers_is_no_overflow() -> None:
     table = table_with(sa.Column("n", sa.Integer), sa.Column("f", sa.Float))
     n, update = table.c.n, table.update().returning(table.c.n)
-    with connected(app_for(table, edition)) as db:
+    with connected(app_for(table)) as db:
         db.execute(table.insert(), [{"n": 2}, {"n": 3}])
         assert db.scalar(sa.select(sa.func.sum(n) / sa.func.nullif(sa.func.count(), 0))) == 2.5
         assert db.scalar(sa.select(sa.func.coalesce(sa.func.avg(n), 0) * 3)) == 7.5
@@ -101,11 +94,10 @@ def test_float_in_arithmetic_of_integers_is_no_overflow(edition: int | None) -> 
             db.execute(update.values(f=timedelta(seconds=2)))
 
 
-@pytest.mark.parametrize("edition", [None, 2027])
-def test_integer_column_takes_a_whole_amount_without_a_type(edition: int | None) -> None:
+def test_integer_column_takes_a_whole_amount_without_a_type() -> None:
     table = table_with(sa.Column("price", sa.Numeric(5, 2)), sa.Column("cents", sa.Integer))
     update = table.update().returning(table.c.cents)
-    with connected(app_for(table, edition)) as db:
+    with connected(app_for(table)) as db:
         db.execute(table.insert().values(price=19))
         assert db.scalar(update.values(cents=sa.literal_column("price"))) == 19
         assert db.scalar(update.values(cents=sa.text("decimal_mul(price, '1.00')"))) == 19
@@ -142,13 +134,12 @@ def test_upsert_finds_the_index_of_an_expression() -> None:
         assert [db.execute(upsert, {"code": code}).rowcount for code in ("7", "07")] == [1, 0]
 
 
-@pytest.mark.parametrize("edition", [None, 2027])
-def test_no_program_stores_what_its_model_cannot_read(edition: int | None) -> None:
+def test_no_program_stores_what_its_model_cannot_read() -> None:
     state = sa.Column("state", sa.Enum(enum.Enum("State", "open paid"), native_enum=False))
     table = table_with(
         state, sa.Column("cents", sa.BigInteger), sa.Column("price", sa.Numeric(5, 2))
     )
-    with Sandbox(app_for(table, edition)) as box, engine(box).connect() as db:
+    with Sandbox(app_for(table)) as box, engine(box).connect() as db:
         db.execute(
             table.insert().values(id=1, state="open", cents=19.99 * 100, price=Decimal("-0.001"))
         )
@@ -290,20 +281,13 @@ def test_new_counter_of_an_existing_key_gets_a_note(counter: dict[str, Any], not
         lambda: sa.Column("number", sa.Integer, sa.Identity()),
     ],
 )
-@pytest.mark.filterwarnings("ignore::outrigger.FloatWarning")
 def test_counter_that_sqlite_lacks_is_refused(column: Any) -> None:
     table = table_with(column())
     with pytest.raises(TypeError, match="Keep the last number in a row"):
         app_for(table)
-    assert "Look at this: t.number would not get" in next_migration(
-        app_of(edition=None), table.metadata
-    )
 
     with pytest.raises(TypeError, match="Keep the last number in a row"):
         history(table_with(), table)
-    assert "Look at this: t.number would not get" in next_migration(
-        app_for(table_with(), edition=None), table.metadata
-    )
 
     with (
         Sandbox(app_of("CREATE TABLE t (id INTEGER PRIMARY KEY, number)")) as box,
@@ -393,7 +377,7 @@ def test_async_session_reads_a_sandbox_and_a_cluster(tmp_path: Path) -> None:
     program = tmp_path / "app/codes.py"
     program.parent.mkdir()
     program.write_text(
-        f"from outrigger import App\napp = App('codes', {{'1': {OLD_TABLE!r}}}, edition=2027)\n"
+        f"from outrigger import App\napp = App('codes', {{'1': {OLD_TABLE!r}}})\n"
         "if __name__ == '__main__':\n    app.run()"
     )
 

@@ -1,4 +1,4 @@
-"""Money, times and sessions through the dialect, with and without the edition.
+"""Money, times and sessions through the dialect.
 
 Trials from outside and test_judge_sql.py have found these cases. Needs `outrigger` on the path.
 """
@@ -7,7 +7,6 @@ import contextlib
 import operator
 import shutil
 import subprocess
-import warnings
 from collections.abc import Callable, Iterator
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
@@ -24,7 +23,7 @@ from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 from support.cluster import dev
 
-from outrigger import App, AppClient, FloatWarning, Reader, Sandbox, SqlError, Transaction, dbapi
+from outrigger import App, AppClient, Reader, Sandbox, SqlError, Transaction, dbapi
 
 UTC = timezone.utc
 NOON = datetime.fromisoformat("2026-01-01 12:00:00")
@@ -62,8 +61,8 @@ ID, TOTAL, DUE = Bill.id, Bill.total, Bill.due
 class Bills:
     """Runs functions as commands, on four bills."""
 
-    def __init__(self, edition: Any) -> None:
-        app = App("bills", {}, edition=edition, times="sqlite")
+    def __init__(self) -> None:
+        app = App("bills", {})
         self._works: list[Callable[[Any], Any]] = []
         self._results: list[Any] = []
 
@@ -76,7 +75,6 @@ class Bills:
             self._results.append(self._works.pop()(db))
 
         self.box, self._command, self._query = Sandbox(app, NOW), command, query
-        self.has_edition = bool(edition)
         Base.metadata.create_all(engine(self.box))
 
     def reset(self) -> None:
@@ -96,15 +94,10 @@ class Bills:
         found: list[Any] = self.run(lambda tx: [*session(tx).scalars(statement)])
         return found
 
-    def refusal(self, match: str) -> Any:
-        if self.has_edition:
-            return pytest.raises(TypeError, match=match)
-        return pytest.warns(FloatWarning, match=match)
 
-
-@pytest.fixture(scope="module", params=[None, 2027])
-def program(request: pytest.FixtureRequest) -> Iterator[Bills]:
-    bills = Bills(request.param)
+@pytest.fixture(scope="module")
+def program() -> Iterator[Bills]:
+    bills = Bills()
     with bills.box:
         yield bills
 
@@ -151,10 +144,8 @@ DATA = sa.literal({"n": 10, "yes": True, "list": [1, 2], "no": "false"}, postgre
         (select(ID).where(ID == 1).order_by(sa.cast(Bill.state, sa.String)), [1]),
     ],
 )
-def test_result_is_right_for_each_program(bills: Bills, statement: Any, expected: Any) -> None:
-    with warnings.catch_warnings():
-        warnings.simplefilter("error", FloatWarning)
-        assert bills.values(statement) == expected
+def test_result_is_right(bills: Bills, statement: Any, expected: Any) -> None:
+    assert bills.values(statement) == expected
 
 
 YES, NO, UNKNOWN = (sa.cast(sa.literal(it), sa.Boolean) for it in (True, False, None))
@@ -176,14 +167,13 @@ def test_negation_is_one_operand(bills: Bills, truth: Any, expected: bool) -> No
     assert bills.values(select(truth)) == [expected]
 
 
-def test_only_the_edition_divides_and_rounds_exactly(bills: Bills) -> None:
+def test_division_and_rounding_are_exact(bills: Bills) -> None:
     statement = select(func.avg(TOTAL * 2), func.round(func.sum(TOTAL) / 3, 2))
-    with contextlib.nullcontext() if bills.has_edition else bills.refusal("With the edition"):
-        row = bills.run(lambda tx: session(tx).execute(statement).one())
-    assert row == ((Decimal("67.25"), Decimal("44.83")) if bills.has_edition else (67.25, 44.83))
+    row = bills.run(lambda tx: session(tx).execute(statement).one())
+    assert row == (Decimal("67.25"), Decimal("44.83"))
 
 
-def test_edition_rounds_a_computed_value_to_its_column(bills: Bills) -> None:
+def test_computed_value_is_rounded_to_its_column(bills: Bills) -> None:
     def work(tx: Transaction) -> Any:
         third = TOTAL * Decimal("0.333")
         session(tx).execute(sa.update(Bill).where(ID == 1).values(total=third))
@@ -193,12 +183,10 @@ def test_edition_rounds_a_computed_value_to_its_column(bills: Bills) -> None:
         session(tx).execute(sa.insert(Bill).values([{"id": 5, "total": sa.literal(Decimal(1))}]))
         return tx.all(str, "SELECT amount FROM bill WHERE id <> 2 ORDER BY id")
 
-    rounded, whole = ["3.16", "8.33", "33.30", "1.00"], ["3.1635", "8.325", "33.30", "1"]
-    assert bills.run(work) == (rounded if bills.has_edition else whole)
+    assert bills.run(work) == ["3.16", "8.33", "33.30", "1.00"]
 
 
-@pytest.mark.parametrize("program", [2027], indirect=True)
-def test_edition_reads_json_and_fills_columns_as_postgresql_does(bills: Bills) -> None:
+def test_json_is_read_and_columns_are_filled_as_in_postgresql(bills: Bills) -> None:
     for expression, expected in [
         (DATA["n"].astext, "10"),
         (DATA["yes"].astext, "true"),
@@ -244,13 +232,13 @@ IS_2_0 = sa.__version__.startswith("2.0.")
     ],
 )
 def test_what_is_not_listed_is_refused(bills: Bills, statement: Any, advice: str) -> None:
-    with bills.refusal(advice):
+    with pytest.raises(TypeError, match=advice):
         bills.values(statement)
 
 
 @pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SADeprecationWarning")
 def test_distinct_on_is_refused(bills: Bills) -> None:
-    with bills.refusal("row_number"):
+    with pytest.raises(TypeError, match="row_number"):
         bills.values(select(ID, TOTAL).distinct(TOTAL))
     if not IS_2_0:
         with pytest.raises(TypeError, match="row_number"):
@@ -262,17 +250,17 @@ def test_statement_from_the_cache_is_checked_with_its_own_parameters(bills: Bill
         return bills.values(select(func.date_trunc(unit, DUE, type_=sa.DateTime)).limit(limit))
 
     assert starts("Week", 1) == [datetime.fromisoformat("2025-12-29")]
-    with bills.refusal("must not be negative"):
+    with pytest.raises(TypeError, match="must not be negative"):
         starts("week", -1)
     with pytest.raises(TypeError, match="knows year"):
         starts("decade", 1)
 
 
-def test_only_the_edition_matches_texts_as_postgresql_does(bills: Bills) -> None:
+def test_texts_match_as_in_postgresql(bills: Bills) -> None:
     name = sa.literal("Jürgen_")
     found = [name.icontains("JÜR"), func.upper(name) == "JÜRGEN_", name.like("J%\\_")]
     for it in *found, name.not_like("j%"):
-        assert bills.values(select(it)) == [bills.has_edition]
+        assert bills.values(select(it)) == [True]
 
 
 @pytest.mark.parametrize(
@@ -325,13 +313,13 @@ def test_insert_takes_a_computed_time_beside_a_text(bills: Bills) -> None:
     assert bills.values(select(DUE).where(ID == 9)) == [first + DAY]
 
 
-def test_choice_between_a_float_and_an_amount_is_a_float_with_the_edition(bills: Bills) -> None:
+def test_choice_between_a_float_and_an_amount_is_a_float(bills: Bills) -> None:
     rate = sa.cast(Bill.count, sa.Float)
     earlier = func.lag(rate, 1, TOTAL).over(order_by=ID)
 
     for choice in func.coalesce(rate, TOTAL), earlier, func.max(func.coalesce(rate, TOTAL)):
         [value] = bills.values(select(choice).where(ID == 1))
-        assert (type(value), value) == (float if bills.has_edition else Decimal, 9.5)
+        assert (type(value), value) == (float, 9.5)
     [amount] = bills.values(select(func.coalesce(TOTAL, rate)).where(ID == 1))
     assert type(amount) is Decimal
 
@@ -355,9 +343,9 @@ def test_time_with_a_zone_keeps_its_moment(bills: Bills) -> None:
     paid = NOON.replace(tzinfo=timezone(timedelta(hours=5, minutes=45)))
     bills.run(lambda tx: session(tx).add(Bill(id=5, paid=paid, due=paid)))
     [found] = bills.values(select(Bill.paid).where(Bill.paid == paid.astimezone(UTC)))
-    assert str(found) == "2026-01-01 06:15:00" + "+00:00" * bills.has_edition
+    assert str(found) == "2026-01-01 06:15:00+00:00"
     [due] = bills.values(select(DUE).where(ID == 5))
-    assert due == (found.replace(tzinfo=None) if bills.has_edition else NOON)
+    assert due == found.replace(tzinfo=None)
 
 
 def test_comparison_takes_each_spelling_of_a_time_and_uses_its_index(bills: Bills) -> None:
@@ -378,9 +366,9 @@ def test_comparison_takes_each_spelling_of_a_time_and_uses_its_index(bills: Bill
     assert "SEARCH" in str(bills.box.sql(f"EXPLAIN QUERY PLAN {sql}"))
 
 
-def test_now_of_the_edition_is_the_time_of_the_command(bills: Bills) -> None:
+def test_now_is_the_time_of_the_command(bills: Bills) -> None:
     [now], [made] = bills.values(select(func.now())), bills.values(select(func.max(Bill.made)))
-    assert (now, made) == ((NOW, NOW.replace(tzinfo=None)) if bills.has_edition else (NOON, NOON))
+    assert (now, made) == (NOW, NOW.replace(tzinfo=None))
 
 
 def test_uuid_that_looks_like_a_number_stays_and_is_found_by_its_text(bills: Bills) -> None:
@@ -399,7 +387,7 @@ def table(*more: Any) -> sa.Table:
 )
 def test_text_in_the_schema_that_computes_is_refused(program: Bills, formula: str) -> None:
     for it in sa.CheckConstraint(formula), sa.Column("it", sa.Boolean, sa.Computed(formula)):
-        with program.refusal("as an expression of the columns"):
+        with pytest.raises(TypeError, match="as an expression of the columns"):
             sa.schema.CreateTable(table(it)).compile(engine(program.box))
 
 
@@ -439,11 +427,11 @@ def test_default_that_its_column_would_not_convert_is_refused(program: Bills) ->
     kinds = sa.DateTime, sa.Interval, sa.Numeric(9, 2)
     for kind, text in zip(kinds, ["2026-01-01", "1 day", "0.125"]):
         line = table(sa.Column("it", kind, server_default=text))
-        with program.refusal(r"server_default=literal\(VALUE\)"):
+        with pytest.raises(TypeError, match=r"server_default=literal\(VALUE\)"):
             sa.schema.CreateTable(line).compile(engine(program.box))
     line = table(sa.Column("day", sa.Date, default=func.now(), onupdate=func.now()))
     for statement in line.insert(), line.update():
-        with program.refusal(r"cast\(…, Date\(\)\)"):
+        with pytest.raises(TypeError, match=r"cast\(…, Date\(\)\)"):
             statement.compile(engine(program.box))
 
 
@@ -524,7 +512,7 @@ def test_read_only_engine_reads_a_sandbox(bills: Bills) -> None:
 
 PROGRAM = """
 from outrigger import App, Transaction
-app = App("bills", {{"1": {schema!r}}}, edition=2027)
+app = App("bills", {{"1": {schema!r}}})
 
 @app.command
 def add(tx: Transaction) -> None:

@@ -1,23 +1,21 @@
-"""What `edition=2027` changes, and how a program moves to it. Needs `outrigger` on the path."""
+"""A program that comes from an earlier release, or meets its node. Needs `outrigger` on the path."""
 
 import contextlib
-import re
-import subprocess
+import io
+import json
 import sys
 from datetime import datetime, timezone
-from decimal import Decimal
-from pathlib import Path
 from typing import Any
 
 import pytest
 import sqlalchemy  # noqa: F401 (Only a program with it can have models.)
-from support.cluster import dev
+from outrigger._program.conversation import read_request
 from support.workflows import DAY
 
-from outrigger import App, FloatWarning, Sandbox, Transaction
+from outrigger import App, Reader, Sandbox, Transaction
 
-MANUAL = (Path(__file__).resolve().parents[2] / "docs/reference/editions.md").read_text()
-(CONVERSION,) = re.findall(r"```sql\n(.*?)```", MANUAL, re.DOTALL)
+CONVERSION = """UPDATE bills SET at = CASE WHEN at GLOB '*.000000*' THEN substr(at, 1, 19)
+    WHEN at GLOB '*.???000*' THEN substr(at, 1, 23) ELSE rtrim(at, 'Z') END"""
 BILLS = "CREATE TABLE bills (total TEXT COLLATE decimal, at TEXT)"
 NOON = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)
 OLD_LOOP = "for round in range(4):\n await flow.call(note, 'old')\n await flow.sleep(DAY)\n await flow.call(note, 'old end')"
@@ -34,73 +32,99 @@ def bill(tx: Transaction, at: datetime) -> None:
     tx.sql("INSERT INTO bills VALUES ('1.10', ?)", at)
 
 
-def double(tx: Transaction) -> None:
-    tx.sql("UPDATE bills SET total = total * ?", Decimal(2))
-
-
 def billing(*migrations: str, **options: Any) -> App:
     app = App("bills", {str(number): it for number, it in enumerate([BILLS, *migrations], 1)}, **options)
     app.command(bill)
-    app.command(double)
     return app
 
 
-@pytest.mark.parametrize("options", [{"edition": 2026}, {"edition": "2027"}, {"edition": 2027, "times": "rfc3339"}])
-def test_unknown_edition_or_another_form_of_times_is_refused(options: dict[str, Any]) -> None:
-    with pytest.raises(ValueError, match="the edition 2027"):
+def greet(app: App, **request: Any) -> dict[str, Any]:
+    return app._hello(read_request(json.dumps({"op": "hello", **request})))
+
+
+def run_bill(app: App, **request: Any) -> list[Any]:
+    """Returns the lines that the node gets."""
+    line = json.dumps({"op": "run", "kind": "command", "name": "bill", "args": {"at": NOON.isoformat()}, **request})
+    replies = io.BytesIO(b'{"rows": [], "columns": [], "changes": 1}\n')
+    answers = io.BytesIO()
+    app._run(read_request(line), replies, answers, lambda error, _: str(error))
+    return [*map(json.loads, answers.getvalue().splitlines())]
+
+
+@pytest.mark.parametrize(("options", "advice"), [
+    ({"edition": 2026}, "only the edition 2027"),
+    ({"edition": "2027"}, "only the edition 2027"),
+    ({"edition": 2027, "times": "rfc3339"}, "convert stored times"),
+    ({"times": "iso"}, '"sqlite" or "rfc3339", not \'iso\''),
+])
+def test_unknown_edition_or_another_form_of_times_is_refused(options: dict[str, Any], advice: str) -> None:
+    with pytest.raises(ValueError, match=advice):
         billing(**options)
 
 
-@pytest.mark.parametrize("at", [NOON, NOON.replace(tzinfo=None), NOON.replace(microsecond=7), NOON.replace(tzinfo=None, microsecond=7000)])
-def test_edition_is_refused_over_old_times_until_they_are_converted(at: datetime) -> None:
-    with Sandbox(billing(times="rfc3339")) as bills:
+@pytest.mark.parametrize(("options", "is_assumed"), [({}, True), ({"times": "sqlite"}, True), ({"edition": 2027}, False)])
+def test_hello_tells_whether_the_edition_is_only_assumed(options: dict[str, Any], is_assumed: bool) -> None:
+    tables = greet(billing(**options), edition=2027)["tables"]
+    assert (tables["edition"], tables.get("assumes_edition", False), tables["flaws"]) == (2027, is_assumed, [])
+
+
+def test_node_of_release_0_1_22_starts_only_a_program_that_names_the_edition() -> None:
+    assert "add edition=2027 by the steps of docs/reference/editions.md" in greet(billing())["error"]
+    assert greet(billing(edition=2027))["tables"]["edition"] == 2027
+
+
+@pytest.mark.parametrize("level", [0, 8, 9, 13])
+def test_node_of_release_0_1_22_gets_no_write_below_level_14(level: int) -> None:
+    greet(app := billing(edition=2027))
+    [answer] = run_bill(app, level=level)
+    assert "needs a cluster at level 14" in answer["error"]
+    assert "value" in run_bill(app, level=14)[-1]
+
+
+def test_older_form_of_times_lets_a_kept_version_start_and_stops_a_new_one() -> None:
+    [flaw] = greet(billing(times="rfc3339"), edition=2027)["tables"]["flaws"]
+    assert "convert stored times as docs/reference/editions.md shows" in flaw
+    with pytest.raises(TypeError, match="rfc3339"):
+        Sandbox(billing(times="rfc3339"))
+
+
+@pytest.mark.parametrize(("options", "level", "text"), [
+    ({}, 0, "2026-01-01 12:00:00.000000Z"),
+    ({"edition": 2027}, 8, "2026-01-01 12:00:00.000000Z"),
+    ({"times": "sqlite"}, 8, "2026-01-01 12:00:00"),
+    ({"times": "rfc3339"}, 14, "2026-01-01 12:00:00"),
+])
+def test_only_an_entry_that_each_copy_runs_writes_the_older_time(options: dict[str, Any], level: int, text: str) -> None:
+    greet(app := billing(**options), edition=2027)
+    assert run_bill(app, level=level)[0]["ask"]["values"] == [text]
+
+
+@pytest.mark.parametrize(("older", "at"), [
+    ("2026-01-01 12:00:00.000000Z", NOON),
+    ("2026-01-01 12:00:00.000000", NOON),
+    ("2026-01-01 12:00:00.000007Z", NOON.replace(microsecond=7)),
+    ("2026-01-01 12:00:00.007000", NOON.replace(microsecond=7000)),
+])
+def test_older_time_is_read_and_its_conversion_gives_the_present_text(older: str, at: datetime) -> None:
+    def read(db: Reader) -> datetime:
+        return db.one(datetime, "SELECT ?", older)
+
+    (app := billing(f"INSERT INTO bills VALUES ('1', '{older}'); {CONVERSION}")).query(read)
+    with Sandbox(app) as bills:
+        assert bills.query(read) == at
         bills.call(bill, at)
-        with pytest.raises(RuntimeError, match=r"needs a new migration that converts .* bills\.at$"):
-            bills.upgrade(billing(edition=2027))
-        bills.call(bill, at)
-        bills.upgrade(billing(CONVERSION, edition=2027))
-        bills.call(bill, at)
-        assert bills.sql("SELECT count(*), count(DISTINCT at) FROM bills") == [(3, 1)]
+        assert bills.sql("SELECT count(*), count(DISTINCT at) FROM bills") == [(2, 1)]
 
 
-@pytest.mark.first_python
-def test_upgrade_of_a_cluster_names_the_columns_with_old_times(tmp_path: Path) -> None:
-    def upgrade(migrations: dict[str, str], option: str = "edition=2027") -> "subprocess.CompletedProcess[str]":
-        program.write_text(f"from outrigger import App\nApp('bills', {migrations!r}, {option}).run()")
-        return subprocess.run(["outrigger", "upgrade", f"--data={tmp_path / 'data'}"], capture_output=True, text=True, check=False)
-
-    (program := tmp_path / "app/bills.py").parent.mkdir()
-    first = {"1": f"{BILLS}; INSERT INTO bills VALUES ('1', '2026-01-01 12:00:00.000000Z')"}
-    program.write_text(f"from outrigger import App\nApp('bills', {first!r}, times='rfc3339').run()")
-    with dev(tmp_path, program):
-        refused = upgrade(first)
-        assert refused.returncode and "bills.at" in refused.stdout + refused.stderr
-        assert upgrade({**first, "2": CONVERSION}).returncode == 0
-
-
-def test_arithmetic_on_amounts_is_exact_only_with_the_edition() -> None:
-    with Sandbox(billing(times="sqlite")) as bills:
-        connection = bills.connect()
-        connection.execute("INSERT INTO bills (total) VALUES ('0.10')")
-        connection.commit()
-        with pytest.warns(FloatWarning):
-            bills.call(double)
-        assert bills.sql("SELECT total FROM bills") == [("0.2",)]
-
-        bills.upgrade(billing(edition=2027))
-        bills.call(double)
-        assert bills.sql("SELECT total, total + 0.2 FROM bills") == [("0.4", Decimal("0.6"))]
-
-
-@pytest.mark.parametrize(("edition", "later"), [(2027, ["new", "new end"]), (None, ["old", "old end"])])
-def test_loop_that_has_begun_takes_the_new_path_with_its_next_round(shop_with: Any, edition: int | None, later: list[str]) -> None:
-    shop = shop_with(OLD_LOOP).start()
+@pytest.mark.parametrize("without_edition", [False, True])
+def test_loop_that_has_begun_takes_the_new_path_with_its_next_round(shop_with: Any, without_edition: bool) -> None:
+    shop = shop_with(OLD_LOOP, without_edition=without_edition).start()
     shop.advance(DAY)
-    shop.change(NEW_LOOP, edition=edition)
+    shop.change(NEW_LOOP)
     shop.advance(DAY)
-    shop.change(NEW_LOOP)  # The journal decides, also if the program gives the edition up.
+    shop.change(NEW_LOOP)
     shop.advance(2 * DAY)
-    assert (shop.done, shop.end) == (["old", "old end"] * 2 + later * 2, ("done", None))
+    assert (shop.done, shop.end) == (["old", "old end"] * 2 + ["new", "new end"] * 2, ("done", None))
 
 
 def test_round_that_asks_earlier_than_the_first_one_takes_one_path(shop_with: Any) -> None:
@@ -112,15 +136,15 @@ for round in range(2):
     await flow.call(note, f"confirm {ASK}")
     await flow.sleep(DAY)"""
     shop = shop_with(loop.replace("ASK", "False")).start()
-    shop.change(loop.replace("ASK", "flow.changed('v2')"), edition=2027)
+    shop.change(loop.replace("ASK", "flow.changed('v2')"))
     shop.advance(DAY)
     assert shop.done == ["confirm False", "reserve True", "confirm True"]
 
 
 def test_step_of_a_workflow_that_began_without_the_edition_may_still_return_any_value(shop_with: Any) -> None:
     program = "await flow.sleep(DAY)\nreturn await flow.call(pair)", "@app.timer\ndef pair(tx):\n    return 1, 2"
-    shop = shop_with(*program).start()
-    shop.change(*program, edition=2027)
+    shop = shop_with(*program, without_edition=True).start()
+    shop.change(*program)
     shop.advance(DAY)
     assert shop.end == ("done", [1, 2])
 
@@ -130,7 +154,7 @@ def test_step_of_a_workflow_that_began_without_the_edition_may_still_return_any_
 def test_six_digits_of_sqlalchemy_are_no_older_form(key: str, is_refused: bool) -> None:
     table = f"CREATE TABLE t (\n\tid INTEGER, at DATETIME{key}\n); INSERT INTO t (at) VALUES ('2026-01-01 12:00:00.000000')"
     with pytest.raises(RuntimeError, match="older form in t.at") if is_refused else contextlib.nullcontext():
-        Sandbox(App("a", {"1": table}, edition=2027)).close()
+        Sandbox(App("a", {"1": table})).close()
 
 
 def test_table_that_only_looks_like_that_of_a_model_has_the_older_form(monkeypatch: pytest.MonkeyPatch) -> None:

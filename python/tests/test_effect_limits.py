@@ -18,7 +18,7 @@ from datetime import timedelta
 from pathlib import Path
 from outrigger import App, Effect, Flow, Outcome, Reader, Refused, Transaction
 
-app, notes, ANSWER_BYTES = App("limited", {"1": "CREATE TABLE ends (name TEXT, error TEXT)"}, edition=2027), Path(NOTES), 300_000
+app, notes, ANSWER_BYTES = App("limited", {"1": "CREATE TABLE ends (name TEXT, error TEXT)"}), Path(NOTES), 300_000
 
 def note(name, text=""):
     with (notes / name).open("a") as file:

@@ -192,13 +192,14 @@ def test_each_end_of_an_effect_is_its_own(worker: Worker) -> None:
         ("do_async", "asyncio.create_task(throw(KeyboardInterrupt()))", {"error": "KeyboardInterrupt: "}),
         ("do_async", "throw(asyncio.CancelledError())", {"error": "CancelledError: "}),
         ("do_async", "throw(Refused('no money'))", {"result": {"refused": "no money"}}),
-        ("do", "float('nan')", {"result": {"refused": "done, but nan is not a finite number"}}),
+        ("do", "float('nan')", {"error": "nan is not a finite number", "kind": "result"}),
         ("do", 7, {"error": "do: Expected `str`, got `int` - at `$.code`", "kind": "unfit"}),
         ("buy", "", {"error": NO_BUY, "kind": "unfit"}),
         ("do_async", "asyncio.sleep(0, 7)", {"result": "7"}),
     ]:
         worker.send(begin(1, name, code=code))
-        assert worker.receive() == {"id": 1, **answer, **({"traceback": ANY} if "error" in answer else {})}
+        has_traceback = "error" in answer and answer.get("kind") != "result"
+        assert worker.receive() == {"id": 1, **answer, **({"traceback": ANY} if has_traceback else {})}
 
 
 @pytest.mark.skipif(sys.version_info < (3, 11), reason="Python 3.10 has no groups of exceptions")

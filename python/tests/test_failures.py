@@ -69,7 +69,7 @@ def run(directory: Path, level: int, *codes: str) -> tuple[list[str | None], str
 
 
 def test_program_blames_its_machine_only_where_a_command_runs_once(tmp_path: Path) -> None:
-    assert run(tmp_path, 9, MISSING, FULL, BUG)[0] == ["machine", "machine", None]
+    assert run(tmp_path, 14, MISSING, FULL, BUG)[0] == ["machine", "machine", None]
     assert run(tmp_path, 8, MISSING, FULL, BUG)[0] == [None, None, None]
 
 
@@ -121,7 +121,7 @@ MUTE_PROGRAM = """
 from dataclasses import dataclass
 from outrigger import App, Refused
 
-app = App("test", {}, edition=2027)
+app = App("test", {})
 
 class Mute(BASE):
     def __str__(self):
@@ -170,7 +170,7 @@ def test_each_request_gets_its_answer_if_an_exception_has_no_text(tmp_path: Path
     (tmp_path / "app.py").write_text(MUTE_PROGRAM.replace("BASE", base).replace("BODY", body))
     with subprocess.Popen([sys.executable, tmp_path / "app.py"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
         for request in MUTE_REQUESTS:
-            print(json.dumps({**request, "level": 13}), file=program.stdin, flush=True)
+            print(json.dumps({**request, "level": 14}), file=program.stdin, flush=True)
             assert select.select([program.stdout], [], [], 60)[0], request
 
             end = json.loads(program.stdout.readline())

@@ -1,6 +1,6 @@
 """The judge of amounts in plain SQL: the same text, with the same values, gives what PostgreSQL gives, or is refused.
 
-The program has the edition. The short form has the known cases, and the first statements of one
+The short form has the known cases, and the first statements of one
 fixed seed, which must cover each form of `support/drawn_statements.py`. The long form:
 
     JUDGE_INPUTS=20000 JUDGE_SEED=7 pytest -s python/tests/test_judge_amounts.py
@@ -56,7 +56,7 @@ KNOWN = [
     ("SELECT id FROM lines WHERE qty = amount / 3 * 3 * 30",),
 ]
 
-app = App("judged", {"1": OUR_TABLES}, edition=2027)
+app = App("judged", {"1": OUR_TABLES})
 works: list[Callable[[Transaction], None]] = []
 
 

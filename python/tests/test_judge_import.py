@@ -241,7 +241,7 @@ def quoted(name: str) -> str:
 
 def schema() -> str:
     by_hand = ", ".join(f"{quoted(it)} {COLUMNS[it].by_hand}" for it in BY_HAND)
-    generated = next_migration(App("judged", {}, edition=2027), MODELS)
+    generated = next_migration(App("judged", {}), MODELS)
     return f"{generated}CREATE TABLE plain (id INTEGER PRIMARY KEY AUTOINCREMENT, {by_hand});"
 
 
@@ -266,7 +266,7 @@ class Move:
         self.source = stack.enter_context(source.connect())
         for it in (MODELS, OTHERS):
             it.create_all(self.source)
-        program = f"import outrigger\noutrigger.App('judged', {{'1': {self.schema!r}}}, edition=2027).run()"
+        program = f"import outrigger\noutrigger.App('judged', {{'1': {self.schema!r}}}).run()"
         (directory / "app.py").write_text(program)
         stack.enter_context(dev(directory, directory / "app.py"))
 
@@ -309,7 +309,7 @@ class Move:
         """Returns the ids of the rows that have a value which differs, or by which they are not found."""
         (export := self.directory / "export.sqlite").unlink(missing_ok=True)
         self.outrigger("export", export).check_returncode()
-        app, wrong = App("judged", {"1": self.schema}, edition=2027), set()
+        app, wrong = App("judged", {"1": self.schema}), set()
 
         @app.query
         def read_plainly(db: Reader, name: str) -> None:

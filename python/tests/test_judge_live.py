@@ -35,7 +35,7 @@ from datetime import timedelta
 from typing import Any, NamedTuple
 from outrigger import App, ConstraintFailed, Reader, Refused, Transaction
 
-app = App("judged", migrations={"1": SCHEMA}, times="sqlite")
+app = App("judged", migrations={"1": SCHEMA})
 
 @app.command
 def write(tx: Transaction, way: str, sql: str, values: list[Any]) -> None:

@@ -170,7 +170,7 @@ def reactions(connection: sa.Connection, model: sa.Table) -> list[Any]:
 
 
 def app_with(*migrations: str) -> App:
-    return App("judged", {str(at): it for at, it in enumerate(migrations, 1) if it}, edition=2027)
+    return App("judged", {str(at): it for at, it in enumerate(migrations, 1) if it})
 
 
 def old_table(name: str, models: sa.MetaData, case: Case) -> sa.Table:

@@ -72,7 +72,7 @@ def changes(on_conflict: str | None) -> dict[str, Change]:
 def migration_to(parts: Parts, earlier: dict[str, str]) -> str:
     models = sa.MetaData()
     sa.Table("t", models, *parts)
-    return next_migration(App("judged", earlier, edition=2027), models)
+    return next_migration(App("judged", earlier), models)
 
 
 def execute(box: Sandbox, sql: str, *values: Any) -> None:
@@ -87,10 +87,10 @@ def execute(box: Sandbox, sql: str, *values: Any) -> None:
 def test_migration_fails_at_a_row_that_the_model_forbids(name: str, on_conflict: Any) -> None:
     change = changes(on_conflict)[name]
     first = {"1": migration_to(change.before, {})}
-    changed = App("judged", first | {"2": migration_to(change.after, first)}, edition=2027)
+    changed = App("judged", first | {"2": migration_to(change.after, first)})
     rows = [(1, change.fitting), (2, change.misfit)]
 
-    with Sandbox(App("judged", first, edition=2027)) as box:
+    with Sandbox(App("judged", first)) as box:
         execute(box, "INSERT INTO t (id, it) VALUES (?, ?), (?, ?)", *itertools.chain(*rows))
         with pytest.raises(RuntimeError):
             box.upgrade(changed)
@@ -115,7 +115,7 @@ def test_migration_stops_at_sql_that_was_written_for_the_old_column(
     first = {"1": migration_to([key(), it()], {}) + BY_HAND[by_hand]}
     second = migration_to([key()] if is_dropped else [key(), it(sa.Text)], first)
     with (
-        Sandbox(App("judged", first, edition=2027)) as box,
+        Sandbox(App("judged", first)) as box,
         pytest.raises(RuntimeError, match="delete this statement"),
     ):
-        box.upgrade(App("judged", first | {"2": second}, edition=2027))
+        box.upgrade(App("judged", first | {"2": second}))

@@ -72,7 +72,7 @@ class Version:
     """Its workflow has this wait, and then `LAST_WAIT`."""
 
     def __init__(self, wait: str) -> None:
-        self.app = app = App("changed", {}, edition=2027)
+        self.app = app = App("changed", {})
 
         @app.command
         def book(tx: Transaction, number: int, seat: str = "aisle") -> None: ...
@@ -192,7 +192,7 @@ def shaped(shape: str, has_note: bool) -> Drawn:
 
 def storing(shape: str, lacking: str | None) -> tuple[App, Any]:
     """Returns a version whose record lacks its note in one place, and the command that starts its workflow."""
-    app = App("stored", {}, edition=2027)
+    app = App("stored", {})
     at = SimpleNamespace(**{place: shaped(shape, has_note=place != lacking) for place in PLACES})
     first = make_dataclass("First", [("value", at.message.kind)])
     kept = make_dataclass("Kept", [("value", at.kept_message.kind)])

@@ -2,7 +2,7 @@
 
 The inputs are SQLAlchemy expressions in each place of a statement, and plain SQL on decimals. The
 covering inputs have each operator and each place, and may be refused only if the dialect does not
-list them. A seed draws rows and nested expressions. The program has the edition.
+list them. A seed draws rows and nested expressions.
 Needs `outrigger` on the path. The long form:
 
     JUDGE_INPUTS=20000 JUDGE_SEED=7 pytest -s python/tests/test_judge_sql.py
@@ -44,7 +44,7 @@ LEAST_INPUTS = 20  # Of an operator whose share of equal answers counts.
 MOST_SHOWN = 40
 REFUSALS = (TypeError, SqlError, Refused, sa.exc.OperationalError, sa.exc.CompileError)
 
-app = App("judged", {}, edition=2027)
+app = App("judged", {})
 works: list[Callable[[Transaction], None]] = []
 
 
@@ -215,7 +215,7 @@ def test_statements_give_what_postgresql_gives(postgres: Postgres) -> None:
 
 
 def test_inputs_have_all_that_the_dialect_lists() -> None:
-    kind_of = _kinds.Kinds(SimpleNamespace(edition=2027)).of_type
+    kind_of = _kinds.Kinds(SimpleNamespace()).of_type
     types = drawn_sql.TYPES | drawn_sql.OPERAND_TYPES
     kinds = {name: kind_of(type_) for name, type_ in types.items()}
     assert {*kinds.values()} == {*_kinds.Kind} - {_kinds.Kind.UNKNOWN}
@@ -230,7 +230,7 @@ def test_inputs_have_all_that_the_dialect_lists() -> None:
     places = {name.lower() for given in drawn_sql.covering_places() for _, name in given.names}
     functions = places | {it.name for it in OPERATORS}
     only_in_sqlite = {"ifnull", "iif"}
-    assert {*_kinds.CHOICES, *_kinds.EXACT_WITH_EDITION} - functions == only_in_sqlite
+    assert {*_kinds.CHOICES, *_kinds.EXACT_FUNCTIONS} - functions == only_in_sqlite
 
     assert _times._LENGTHS.keys() <= {*drawn_sql.UNITS}
     assert _times._ISO_FIELDS.keys() <= {*drawn_sql.FIELDS}

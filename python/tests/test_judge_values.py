@@ -20,6 +20,7 @@ import pydantic
 import pytest
 from support.drawn_values import Draw, Input, covering
 from support.judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
+from support.without_edition import WithoutEdition
 
 from outrigger import App, Refused, Sandbox
 
@@ -67,12 +68,12 @@ def facts(value: Any, with_set_fields: bool = False) -> Any:
 class Trial:
     """A program that can send the values of one type along each way."""
 
-    def __init__(self, given: Input, edition: int | None) -> None:
+    def __init__(self, given: Input, has_edition: bool) -> None:
         self.kind, self.values = given.kind, given.values
         self.sent = self.default = given.values[0]
         self.came = list[Any]()
-        self.has_edition = edition is not None
-        self.app = App("judge", {"1": "CREATE TABLE t (v TEXT)"}, **{"edition": edition} if edition else {"times": "sqlite"})
+        self.has_edition = has_edition
+        self.app = App("judge", {"1": "CREATE TABLE t (v TEXT)"})
         self.message = self.kind if self.kind is type(self.sent) and hasattr(self.kind, "__pydantic_fields__") else (
             dataclasses.make_dataclass("Message", [("value", self.kind)]))
         self.declare(self.app, self.kind, self.came.append)
@@ -231,10 +232,10 @@ def trips_of(given: Input, turns: Iterator[str]) -> list[Trip]:
     return trips + [Trip("column", value) for value in given.values]
 
 
-def verdicts(given: Input, trips: list[Trip], edition: int | None) -> list[Verdict]:
-    trial = Trial(given, edition)
+def verdicts(given: Input, trips: list[Trip], has_edition: bool) -> list[Verdict]:
+    trial = Trial(given, has_edition)
     try:
-        box = Sandbox(trial.app)
+        box = Sandbox(trial.app) if has_edition else WithoutEdition(trial.app)
     except TypeError as error:  # No program can have this type, such as a union of two dataclasses.
         return [Verdict("refused", error) for _ in trips]
     with box:
@@ -249,8 +250,8 @@ def excludes(kind: Any) -> bool:
 
 def faults_of(given: Input, turns: Iterator[str], counts: Counter[str]) -> Iterator[str]:
     trips = trips_of(given, turns)
-    for trip, strict, lenient in zip(trips, verdicts(given, trips, 2027), verdicts(given, trips, None)):
-        # Without the edition, no value is refused that a release has taken. And a released program may rely on
+    for trip, strict, lenient in zip(trips, verdicts(given, trips, True), verdicts(given, trips, False)):
+        # A workflow that began without the edition refuses no value that a release has taken. And it may rely on
         # `exclude=True` to keep a password out of its tables.
         is_excused = strict.name == "refused" or trip.way == "column" and excludes(given.kind)
         if lenient.name == "different" and is_excused:
@@ -288,7 +289,7 @@ class Rejected(Refused):
 
 @pytest.mark.parametrize("args", [(), ("no",), (7,), ("no", 7), (DAY, [b"a", None])])
 def test_refusal_arrives_with_its_arguments_and_its_text(args: tuple[Any, ...]) -> None:
-    app, came = App("refusals", {}, edition=2027), list[Any]()
+    app, came = App("refusals", {}), list[Any]()
 
     @app.timer
     def reject(tx: Any) -> None:
@@ -318,7 +319,7 @@ RECORDS_WITH_DEFAULT: dict[str, Callable[[int], Any]] = {
 
 def with_default(record: str, default: int, came: list[Any]) -> tuple[App, Any]:
     """Returns a version of a program, and its command that leaves a value of each way waiting."""
-    app = App("defaults", {}, edition=2027)
+    app = App("defaults", {})
     kind = RECORDS_WITH_DEFAULT[record](default)
 
     @app.timer
@@ -364,7 +365,7 @@ def test_stored_value_keeps_the_defaults_of_the_version_that_has_sent_it(record:
 
 @pytest.mark.filterwarnings("ignore")
 @naming_the_seed()
-def test_level_13_takes_what_level_12_took_and_keeps_the_bytes_of_what_arrived_equal() -> None:
+def test_workflow_without_the_edition_takes_what_release_0_1_20_took_and_keeps_its_bytes() -> None:
     from outrigger._values import carrier as _carrier
     from outrigger._values.sql import Values
 
@@ -372,10 +373,10 @@ def test_level_13_takes_what_level_12_took_and_keeps_the_bytes_of_what_arrived_e
     for at, name, kind, value in [(at, it.name, it.kind, value) for at, it in enumerate(inputs) for value in it.values]:
         try:
             function = _carrier.carrier_of((__name__, at), kind, "step", "value")
-            old = _carrier.write_args(function, (value,), {}, Values())
+            old = _carrier.write_args(function, (value,), {}, Values(is_strict=False, is_whole=False))
         except (TypeError, ValueError, Refused, msgspec.ValidationError):
             continue
-        new = _carrier.write_args(function, (value,), {}, Values(is_whole=True))
+        new = _carrier.write_args(function, (value,), {}, Values(is_strict=False))
         assert _carrier.has_args(function, (value,), {}, old), name
         assert _carrier.has_args(function, (value,), {}, new), name
         if facts(function.read_args(old)["value"]) == facts(value) and _carrier.NOTES.encode() not in old:

@@ -1,6 +1,6 @@
 """The judge of writes through models: a column stores what PostgreSQL stores, or both refuse the value.
 
-Our tables come from a generated migration, and the program has the edition. The short form gives
+Our tables come from a generated migration. The short form gives
 each value, right or wrong, to each column, and some values in each way of writing. It also has the
 casts, the divisions and the functions of texts that fail in PostgreSQL. The long form draws a
 quarter of `JUDGE_INPUTS` further writes:
@@ -334,9 +334,7 @@ REFUSED = [
     func.date_part("day", C.at - C.at),
 ]
 
-app = App(
-    "judged", {"1": next_migration(App("judged", {}, edition=2027), Base.metadata)}, edition=2027
-)
+app = App("judged", {"1": next_migration(App("judged", {}), Base.metadata)})
 works: list[Callable[[Transaction], None]] = []
 
 

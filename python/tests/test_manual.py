@@ -25,7 +25,7 @@ class Hero(SQLModel, table=True):
     id: int = Field(primary_key=True)
     age: int""",
     "heroes/program.py": """from outrigger import App, Transaction
-app = App("heroes", "migrations", edition=2027)
+app = App("heroes", "migrations")
 @app.command
 def save(tx: Transaction, age: int) -> None:
     tx.sql("REPLACE INTO hero VALUES (1, ?)", age)""",

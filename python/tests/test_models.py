@@ -6,7 +6,6 @@ import subprocess
 import sys
 from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
-from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any, Literal, TypedDict
 
@@ -21,7 +20,6 @@ from pydantic import BaseModel, Field, PositiveInt, SecretStr, StringConstraints
 from outrigger import (
     App,
     Effect,
-    FloatWarning,
     InvalidArguments,
     InvalidValue,
     Outcome,
@@ -78,7 +76,7 @@ class Packed(msgspec.Struct):
 
 
 def sandbox(*functions: Callable[..., Any]) -> Sandbox:
-    app = App("test", TABLES, times="sqlite")
+    app = App("test", TABLES)
     for function in functions:
         app.command(function)
     return Sandbox(app)
@@ -144,7 +142,7 @@ def test_nan_in_a_model_is_refused() -> None:
 
 
 def test_timers_effects_and_outcomes_take_models() -> None:
-    app = App("test", TABLES, times="sqlite")
+    app = App("test", TABLES)
 
     @app.effect
     def find(effect: Effect, person: Person) -> Home: ...
@@ -292,7 +290,7 @@ def test_validator_may_change_a_plain_value() -> None:
 
 
 def test_description_of_the_routes_has_the_schemas_of_models() -> None:
-    app = App("test", TABLES, times="sqlite")
+    app = App("test", TABLES)
 
     @app.query
     def find(db: Reader, home: Home, like: Person | None = None) -> list[Person]: ...
@@ -309,35 +307,17 @@ def test_program_without_models_does_not_load_pydantic() -> None:
     subprocess.run([sys.executable, "-c", code], cwd=shop, check=True)
 
 
-@pytest.mark.parametrize(("sql", "warning"), [
-    ("SELECT count(exact - ?) FROM prices", "decimal_sub"),
-    ("SELECT count(*) FROM prices WHERE prices.plain >= ?", "plain is compared as text"),
-    ("SELECT sum(exact) FROM prices WHERE exact <> ?", "decimal_sum"),
-    ("SELECT decimal_sum(decimal_mul(exact, ?1)) FROM prices WHERE exact < ?1 OR plain = ?1", None),
-    ("SELECT count(*) FROM prices WHERE plain < ? COLLATE decimal", None),
-])
-def test_decimal_that_meets_a_float_causes_a_warning(sql: str, warning: str | None, recwarn: Any) -> None:
-    def compute(tx: Transaction) -> Decimal:
-        return tx.one(Decimal, sql, Decimal(100))
-
-    with sandbox(compute) as box:
-        box.call(compute)
-    told = [str(it.message) for it in recwarn if it.category is FloatWarning]
-    assert len(told) == bool(warning) and all(warning in it for it in told), told
-
-
-def test_check_shows_the_warnings_of_the_migrations_and_of_the_commands(tmp_path: Path) -> None:
+def test_check_shows_the_warning_of_a_command_once(tmp_path: Path) -> None:
     (tmp_path / "app.py").write_text("""if True:
-        from decimal import Decimal
         from outrigger import App
 
-        app = App("a", {"1": "CREATE TABLE t (price NUMERIC)"}, times="sqlite")
+        app = App("a", {"1": "CREATE TABLE t (day TEXT)"})
 
         @app.command
-        def pay(tx):
-            tx.sql("UPDATE t SET price = price - ? WHERE CAST(price AS DATE)", Decimal(1))
+        def clear(tx):
+            tx.sql("DELETE FROM t WHERE CAST(day AS DATE)")
 
         app.run()""")
-    (tmp_path / "commands").write_text("pay\npay")
+    (tmp_path / "commands").write_text("clear\nclear")
     told = subprocess.check_output(["outrigger", "check", "--commands=commands", "--", sys.executable, "app.py"], cwd=tmp_path, text=True)
-    assert [told.count(it) for it in ("keeps numbers as floats", "decimal_sub(a, b)", "CAST to a type")] == [1, 1, 1], told
+    assert told.count("CAST to a type") == 1, told

@@ -29,7 +29,7 @@ import os
 from outrigger import App, Effect, Transaction
 
 HERE = {folder!r}
-app = App("pay", migrations={migrations!r}, edition=2027)
+app = App("pay", migrations={migrations!r})
 
 @app.command
 def pay(tx: Transaction) -> None:

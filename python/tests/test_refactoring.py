@@ -24,7 +24,7 @@ from typing import *
 from typing_extensions import TypedDict
 from pydantic import BaseModel, Field
 from outrigger import *
-app = App("test", {"1": "CREATE TABLE t (is_paid, doc)"}, **OPTIONS)
+app = App("test", {"1": "CREATE TABLE t (is_paid, doc)"})
 """
 STEP = """
 @app.timer
@@ -44,16 +44,16 @@ PAID = {"is_paid": True}
 PROOF: Any = {"proof": {"messages": []}}
 
 
-def program(text: str, **options: Any) -> Any:
+def program(text: str) -> Any:
     module = ModuleType(f"version{len(sys.modules)}")
     sys.modules[module.__name__] = module
-    exec(HEAD + text, vars(module).update(OPTIONS=options) or vars(module))  # noqa: S102
+    exec(HEAD + text, vars(module))  # noqa: S102
     return module
 
 
 def run(version: Any, replies: bytes = b"", **request: Any) -> list[Any]:
     answers = io.BytesIO()
-    line = json.dumps({"op": "run", "level": 13, **request}, separators=(",", ":"))
+    line = json.dumps({"op": "run", "level": 14, **request}, separators=(",", ":"))
     version.app._run(read_request(line), io.BytesIO(replies), answers, lambda error, _: str(error))
     return [*map(json.loads, answers.getvalue().splitlines())]
 
@@ -105,10 +105,11 @@ class Row(TypedDict):
     charged: Charged
 {STEP.replace("RESULT", result)}"""
     renamed, step = program(kind + rest), debit(value=stored)
-    assert "is_settled=False" in wake(renamed, step)["result"]  # As it has always been.
+    # A workflow that began without the edition drops the field.
+    assert "is_settled=False" in wake(renamed, step)["result"]
     for error in (
         wake(renamed, step, **PROOF),
-        wake(program(kind + rest, edition=2027), step, edition=2027),
+        wake(renamed, step, edition=2027),
     ):
         assert "the stored field is_paid of Charged would be dropped" in error
         assert ("validate_by_name=True" in error) == (kind == MODEL)
@@ -265,14 +266,13 @@ def test_inspect_reports_what_waiting_work_would_lose() -> None:
     text = (
         f"{CHARGED}\n@app.effect\ndef bill(effect: Effect, it: Charged, to: str = '') -> None: ..."
     )
-    old, new, bill = program(text), program(text, edition=2027), {"kind": "effect", "name": "bill"}
-    assert inspect(old, **bill, args={"it": PAID}) is None  # The node asks before each attempt.
-    assert "is_paid of Charged" in str(inspect(old, **bill, args={"it": PAID}, proof={}))
-    assert "is_paid of Charged" in str(inspect(new, **bill, args={"it": PAID}))
+    version = program(text)
+    bill = {"kind": "effect", "name": "bill"}
+    assert "is_paid of Charged" in str(inspect(version, **bill, args={"it": PAID}))
     assert '@named(to="who") above def bill' in str(
-        inspect(old, **bill, args={"it": {}, "who": ""})
+        inspect(version, **bill, args={"it": {}, "who": ""})
     )
-    assert '@app.outcome(EFFECT, name="paid")' in str(inspect(old, kind="outcome", name="paid"))
+    assert '@app.outcome(EFFECT, name="paid")' in str(inspect(version, kind="outcome", name="paid"))
 
 
 VERSION = """
@@ -340,7 +340,7 @@ def versions() -> tuple[Any, Any]:
     ]
     old = VERSION.format(*[""] * 5, **{it: it for it in NAMES.split()})
     new = VERSION.format("", *lines, **{it: f"{it}2" for it in NAMES.split()})
-    return program(old, edition=2027), program(new, edition=2027)
+    return program(old), program(new)
 
 
 def test_stable_names_keep_the_declaration_and_the_stored_bytes() -> None:
@@ -426,7 +426,7 @@ def test_mistake_in_a_name_or_a_key_shows_at_the_start(text: str, advice: str) -
     assert advice in str(raised.value)
 
 
-def test_key_is_checked_and_needs_its_level() -> None:
+def test_key_is_checked() -> None:
     version = program("""
 @app.effect(key=lambda times, text: times * text)
 def bill(effect: Effect, times: int, text: str = "é") -> None: ...
@@ -437,7 +437,6 @@ async def main(flow: Flow, times: int) -> None:
 """)
     assert wake(version, args={"times": 500})["wait"]["steps"][0]["key"] == "é" * 500
     assert "1 to 1000 bytes, not 1002" in wake(version, args={"times": 501})
-    assert "needs level 13: upgrade all nodes" in wake(version, args={"times": 1}, level=12)
 
 
 @pytest.mark.parametrize("function", [outrigger.named, outrigger.dropped])

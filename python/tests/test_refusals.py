@@ -19,7 +19,7 @@ PROGRAM = """
 from decimal import Decimal
 from outrigger import App, Reader, Refused, Transaction
 
-app = App("ledger", {"1": "CREATE TABLE t (n)"}, edition=2027)
+app = App("ledger", {"1": "CREATE TABLE t (n)"})
 
 class Overdrawn(Refused):
     for_clients = ("status", "missing")
@@ -93,7 +93,7 @@ class Declined(Short):
 
 
 def test_subclass_sends_its_own_attributes_and_those_of_its_base() -> None:
-    app = App("ledger", {}, edition=2027)
+    app = App("ledger", {})
 
     @app.command
     def pay(tx: Transaction) -> None:

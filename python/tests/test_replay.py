@@ -65,7 +65,7 @@ def app_with(workflow: Any) -> App:
 
 
 def run(app: App, replies: bytes = b"", **request: Any) -> Any:
-    answers, line = io.BytesIO(), json.dumps({"op": "run", "level": 12, **request}, separators=(",", ":"))
+    answers, line = io.BytesIO(), json.dumps({"op": "run", "level": 14, **request}, separators=(",", ":"))
     app._run(read_request(line), io.BytesIO(replies), answers, lambda error, _: f"{type(error).__name__}: {error}")
     return json.loads(answers.getvalue().splitlines()[-1])
 

@@ -28,7 +28,7 @@ from datetime import timedelta
 from outrigger import App, Effect, Flow, Outcome, Reader, Transaction
 
 resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
-app = App("old", migrations=pathlib.Path(__file__).with_name("migrations"), edition=2027)
+app = App("old", migrations=pathlib.Path(__file__).with_name("migrations"))
 HERE, LEAKED = pathlib.Path("FOLDER"), []
 if (HERE / "pause").exists():
     (HERE / f"start-{time.time()}").touch()
@@ -346,7 +346,7 @@ def old_app(tables: int) -> tuple[App, Any, Any]:
             INSERT INTO t{it} VALUES (1, random()), (2, datetime())"""
         for it in range(tables)
     }
-    app = App("old", migrations=migrations, edition=2027)
+    app = App("old", migrations=migrations)
 
     @app.effect
     def mail(effect: Effect) -> None:

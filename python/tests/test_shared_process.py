@@ -17,7 +17,7 @@ import os, threading, time
 from datetime import timedelta
 from outrigger import App, Effect, Outcome, Reader, Transaction
 
-app = App("receivers", {"1": "CREATE TABLE ends (name TEXT, result TEXT, error TEXT)"}, times="sqlite")
+app = App("receivers", {"1": "CREATE TABLE ends (name TEXT, result TEXT, error TEXT)"})
 meeting = threading.Barrier(200)
 
 @app.command

@@ -15,7 +15,6 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column, registry
 from outrigger import (
     App,
     ConstraintFailed,
-    FloatWarning,
     InvalidArguments,
     NotFound,
     Reader,
@@ -64,7 +63,7 @@ TABLES = {"1": """CREATE TABLE item (id INTEGER PRIMARY KEY, name VARCHAR NOT NU
 
 def run(work: Callable[[Transaction], Any], raises: Any = None, match: str | None = None) -> tuple[Any, list[str]]:
     """Returns the result of a command, and the names that it has added."""
-    app, result = App("test", TABLES, times="sqlite"), None
+    app, result = App("test", TABLES), None
 
     @app.command
     def command(tx: Transaction) -> Any:
@@ -147,7 +146,7 @@ def test_session_drops_no_write_in_silence(end: str, error: str) -> None:
 
 
 def test_query_cannot_write() -> None:
-    app = App("test", TABLES, times="sqlite")
+    app = App("test", TABLES)
 
     @app.query
     def rename(db: Reader) -> None:
@@ -192,13 +191,12 @@ def test_stored_value_is_rounded_to_its_scale_and_a_row_is_a_result() -> None:
     assert run(work)[0] == [["14.99", "-0.01", "20", "1.00"], [2, "-0.01"]]
 
 
-def test_division_of_a_numeric_causes_a_warning() -> None:
-    with pytest.warns(FloatWarning, match="divides"):
-        assert run(lambda tx: str(session(tx).scalar(select(PRICE / 4).where(PRICE / 4 == 5))))[0] == "5.00"
+def test_division_of_a_numeric_is_exact() -> None:
+    assert run(lambda tx: str(session(tx).scalar(select(PRICE / 4).where(PRICE / 4 == 5))))[0] == "5.0000000000000000"
 
 
 def test_table_model_is_checked_as_an_argument_and_whole_as_a_result() -> None:
-    app = App("test", TABLES, times="sqlite")
+    app = App("test", TABLES)
 
     @app.command
     def add(tx: Transaction, heroes: list[Hero]) -> list[Hero]:
@@ -215,7 +213,7 @@ def test_table_model_is_checked_as_an_argument_and_whole_as_a_result() -> None:
 
 def test_relationship_may_have_the_name_of_a_method_of_dict() -> None:
     """Found by a trial with FastAPI's template, whose users have `items`."""
-    app = App("test", TABLES, edition=2027)
+    app = App("test", TABLES)
 
     @app.command
     def echo(tx: Transaction, cart: Cart, line: Line) -> tuple[Cart, Line]:
@@ -240,7 +238,7 @@ def test_plain_connection_has_rowids_counts_and_refusals() -> None:
 
 
 def test_connection_of_a_test_commits_and_rolls_back() -> None:
-    with Sandbox(App("test", TABLES, times="sqlite")) as box, sa.orm.Session(engine(box)) as fixtures:
+    with Sandbox(App("test", TABLES)) as box, sa.orm.Session(engine(box)) as fixtures:
         for name, end in [("kept", fixtures.commit), ("undone", fixtures.rollback)]:
             fixtures.add(Item(name=name))
             fixtures.flush()

@@ -6,14 +6,13 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from outrigger._program import app as _app
 from outrigger._program import conversation as _conversation
 
 from outrigger import App, ConstraintFailed, Sandbox, Transaction
 
 INSERT = "INSERT INTO t VALUES (?)"
 COUNT = "SELECT count(*) FROM t"
-app, bodies, sent = App("trips", {"1": "CREATE TABLE t (v UNIQUE)"}, times="sqlite"), list[Any](), list[Any]()
+app, bodies, sent = App("trips", {"1": "CREATE TABLE t (v UNIQUE)"}), list[Any](), list[Any]()
 
 
 @app.command
@@ -92,15 +91,3 @@ def test_rows_before_a_wrong_one_stay_and_those_after_it_do_not_run(sandbox: San
 def test_iterator_of_rows_sees_what_its_earlier_rows_have_written(sandbox: Sandbox) -> None:
     call(sandbox, lambda tx: tx.executemany(INSERT, ((tx.one(int, COUNT),) for _ in range(3))))
     assert sandbox.sql("SELECT v FROM t ORDER BY v") == [(0,), (1,), (2,)]
-
-
-def test_node_of_an_earlier_release_gets_no_list() -> None:
-    def body(tx: Transaction) -> None:
-        tx.sql(INSERT, 1)
-        tx.batch((COUNT,), (COUNT,))
-
-    asked: list[Any] = []
-    bodies.append(body)
-    app._call(_app.Request(kind="command", name="play", level=12),
-              lambda it: asked.append(it) or {"rows": [], "columns": [], "changes": 0})
-    assert [isinstance(it, list) for it in asked] == [False] * 3

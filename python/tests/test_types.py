@@ -14,7 +14,7 @@ from outrigger._values import arguments as _types
 
 from outrigger import App, Reader, Sandbox, Transaction
 
-app = App("test", {"t": "CREATE TABLE t (v)"}, times="sqlite")
+app = App("test", {"t": "CREATE TABLE t (v)"})
 Read = Callable[[Any, str], Any]
 NOON = datetime(2026, 2, 1, 12, tzinfo=timezone.utc)
 NOON_WITHOUT_ZONE = NOON.replace(tzinfo=None)
@@ -169,9 +169,8 @@ def test_entry_of_an_earlier_level_writes_and_answers_what_it_did_then(
 
 
 def test_node_names_the_level() -> None:
-    with Sandbox(app) as box:
-        assert box._exchange(False, "sign_up", {}) == '{"name":"ann"}'
-        assert box.sql("SELECT v FROM t") == [(1,)]
+    with Sandbox(app) as box, pytest.raises(TypeError, match="would arrive as User"):
+        box.call(sign_up)
 
 
 @pytest.mark.parametrize(("kind", "columns", "expected"), [
@@ -207,11 +206,6 @@ def test_texts_of_times_have_the_order_of_the_times() -> None:
     with Sandbox(app) as box:
         [texts] = box.sql("SELECT ?, ?, ?, ?, ?", *times)
     assert [it[17:] for it in sorted(texts)] == ["00", "00.000001", "00.001", "00.001001", "00.500"]
-
-
-def test_unknown_text_for_times_is_an_error() -> None:
-    with pytest.raises(ValueError, match='"sqlite" or "rfc3339", not \'iso\''):
-        App("test", {}, times="iso")  # type: ignore[arg-type]
 
 
 class Limit(msgspec.Struct):

@@ -191,10 +191,10 @@ def test_watch_raises_what_a_query_raises(serve: Any, watch: Any, answer: bytes,
     assert raised.type is kind
 
 
-def test_old_node_is_passed_over_and_named_if_no_other_is_left(serve: Any, watch: Any) -> None:
+def test_server_without_a_stream_is_passed_over_and_named_if_no_other_is_left(serve: Any, watch: Any) -> None:
     old = serve(plain(200, '"a"'))
     assert next(watch(old, serve(HEAD + value(1, "b")))) == "b"
-    with pytest.raises(Refused, match="upgrade the node"):
+    with pytest.raises(Refused, match="not from Outrigger"):
         next(watch(old))
     with pytest.raises(Refused, match="status 404 Not Found, not from Outrigger"):
         next(watch(serve(plain(404, "<html>"))))

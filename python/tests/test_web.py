@@ -29,7 +29,6 @@ app = App(
             CREATE TABLE sessions (digest TEXT PRIMARY KEY, name TEXT);
             CREATE TABLE payments (event TEXT UNIQUE, number INTEGER)"""
     },
-    edition=2027,
 )
 
 

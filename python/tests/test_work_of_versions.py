@@ -23,7 +23,7 @@ from datetime import timedelta
 from pathlib import Path
 from outrigger import App, Effect, Flow, Outcome, Transaction
 
-app = App("billing", migrations={"1": "CREATE TABLE notes (text TEXT)"}, edition=2027)
+app = App("billing", migrations={"1": "CREATE TABLE notes (text TEXT)"})
 CENTS = 9
 
 @dataclass

@@ -22,7 +22,7 @@ PROGRAM = """from dataclasses import dataclass
 from datetime import timedelta
 from outrigger import App, Flow, Transaction
 
-app = App("backlog", migrations={"1": "CREATE TABLE writes (count INTEGER); INSERT INTO writes VALUES (0)"}, edition=2027)
+app = App("backlog", migrations={"1": "CREATE TABLE writes (count INTEGER); INSERT INTO writes VALUES (0)"})
 
 @dataclass
 class Paid:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from outrigger import App, Effect, Flow, Reader, Refused, Transaction
 
 TABLE = "CREATE TABLE parcels (id INTEGER PRIMARY KEY, street TEXT NOT NULL)"
-app = App("parcels", migrations={"1": TABLE}, edition=2027)
+app = App("parcels", migrations={"1": TABLE})
 
 
 @dataclass

@@ -59,7 +59,7 @@ import time
 from datetime import timedelta
 from outrigger import App, Effect, Flow, Reader, Refused, Transaction
 
-app = App("ailing", migrations={"1": "CREATE TABLE ailments (id INTEGER)"}, edition=2027)
+app = App("ailing", migrations={"1": "CREATE TABLE ailments (id INTEGER)"})
 
 @app.command
 def ail(tx: Transaction) -> None:
@@ -103,7 +103,7 @@ import os
 from datetime import timedelta
 from outrigger import App, Effect, Flow, Transaction
 
-app = App("billing", migrations={"1": "CREATE TABLE notes (id INTEGER)"}, edition=2027)
+app = App("billing", migrations={"1": "CREATE TABLE notes (id INTEGER)"})
 
 def use_library() -> None:
     if os.path.exists("BROKEN"):

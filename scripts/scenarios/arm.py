@@ -23,7 +23,7 @@ ELF_FOR_ARM = r"\x7fELF\x02\x01\x01" + r"\x00" * 9 + r"\x02\x00\xb7\x00"
 MASK = r"\xff" * 7 + r"\x00" + r"\xff" * 8 + r"\xfe\xff\xff\xff"
 PROGRAM = """from outrigger import App, Transaction
 
-app = App("floats", edition=2027, migrations={"1": '''
+app = App("floats", migrations={"1": '''
     CREATE TABLE inputs (a REAL, b REAL, c REAL, text TEXT);
     CREATE TABLE results (value);
     CREATE VIRTUAL TABLE words USING fts5(text);'''})

@@ -31,7 +31,7 @@ from outrigger import App, Effect, Flow, Transaction
 
 app = App("billing", migrations={"001_billing.sql": """
     CREATE TABLE books (id INTEGER PRIMARY KEY, cents INTEGER NOT NULL);
-    CREATE TABLE ballast (id INTEGER PRIMARY KEY, bytes BLOB NOT NULL);"""}, edition=2027)
+    CREATE TABLE ballast (id INTEGER PRIMARY KEY, bytes BLOB NOT NULL);"""})
 
 @dataclass
 class Delivered:

@@ -50,7 +50,7 @@ from outrigger import App, Flow, Reader, Transaction
 EDITION = 0
 TABLES = ["busy", "rare", "idle", "crowd", "other", "large", "divisor"]
 SCHEMA = "".join(f"CREATE TABLE {it} (count INTEGER); INSERT INTO {it} VALUES (0);" for it in TABLES)
-app = App("live", migrations={"1": SCHEMA}, edition=2027)
+app = App("live", migrations={"1": SCHEMA})
 
 @app.command
 def add(tx: Transaction, table: str, amount: int = 1) -> int:

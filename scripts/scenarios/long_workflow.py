@@ -23,7 +23,7 @@ from shop import Caller
 CLIENTS, STEP_BYTES, JOURNAL_BYTES = 8, 256 << 10, 12 << 20
 PROGRAM = '''from outrigger import App, Effect, Flow, Transaction
 
-app = App("chat", {"1": "CREATE TABLE turns (number INTEGER); CREATE TABLE visits (count INTEGER); INSERT INTO visits VALUES (0)"}, edition=2027)
+app = App("chat", {"1": "CREATE TABLE turns (number INTEGER); CREATE TABLE visits (count INTEGER); INSERT INTO visits VALUES (0)"})
 
 @app.effect(at_once=1)
 def answer(effect: Effect, text: str, size: int) -> str:

@@ -34,7 +34,7 @@ from outrigger import App, Flow, Reader, Refused, Transaction
 app = App("deliveries", migrations={"001_deliveries.sql": """
     CREATE TABLE orders (id INTEGER PRIMARY KEY, steps TEXT NOT NULL);
     CREATE TABLE writes (count INTEGER NOT NULL);
-    INSERT INTO writes VALUES (0);"""}, edition=2027)
+    INSERT INTO writes VALUES (0);"""})
 
 @dataclass
 class Paid:

@@ -45,7 +45,7 @@ from outrigger import App, Effect, Flow, Reader, Refused, Transaction
 
 app = App("orders", migrations={"001_orders.sql": """
     CREATE TABLE orders (id INTEGER PRIMARY KEY, number INTEGER NOT NULL, paid INTEGER NOT NULL DEFAULT 0);
-    CREATE TABLE steps (id INTEGER, name TEXT, runs INTEGER NOT NULL, UNIQUE (id, name));"""}, edition=2027)
+    CREATE TABLE steps (id INTEGER, name TEXT, runs INTEGER NOT NULL, UNIQUE (id, name));"""})
 TIMEOUT = timedelta(seconds=TIMEOUT_S)
 
 @dataclass

@@ -86,9 +86,6 @@ class Watch:
                 for event in self._events.feed(body):
                     if self.is_open:
                         self._read_event(event)
-            elif response.status == 200 and response.media_type == "application/json":
-                self._reject(f"{self._node.name} has a release of Outrigger without live queries: "
-                             "upgrade the node to use watch")
             elif response.status:
                 self._problem += body
                 if has_ended or len(self._problem) > _MAX_BODY_BYTES:

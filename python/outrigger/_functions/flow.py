@@ -48,7 +48,7 @@ class Wait(msgspec.Struct, gc=False):
 class Journal(msgspec.Struct):
     id: str = ""
     started_ms: int = 0
-    edition: int | None = None
+    edition: int | None = None  # A workflow of release 0.1.22 or earlier can have begun without it.
     is_child: bool = False
     changes: list[str] = []
     changed_at: dict[str, int] = {}
@@ -96,11 +96,10 @@ class Step(Generic[T_co]):
 class Flow:
     """One workflow. Its function runs again from the beginning at each wake-up, so it must ask for the same steps."""
 
-    def __init__(self, journal: Journal, has_edition: bool = False) -> None:
+    def __init__(self, journal: Journal) -> None:
         self.id = journal.id
         self._journal = journal
         self._passed = 0  # The number of waits whose outcome the function has got.
-        self._has_edition = has_edition
         self._changes: dict[str, bool] = {}  # The first answer for each name.
         self._changed_at: dict[str, int] = {}  # For a name whose answer has turned true: `_passed` at that time.
         self._places: dict[str, list[int]] = {}  # The earliest place in the code at which a name has got the answer false.
@@ -218,7 +217,7 @@ class Flow:
     def changed(self, name: str) -> bool:
         """False for a workflow that had passed this place before the code had this call.
 
-        With the edition, each round of a loop asks anew. Later places in the code get the answer of the earliest place.
+        Each round of a loop asks anew. Later places in the code get the answer of the earliest place.
 
         ```python
         if flow.changed("grace period"):  # A step that the earlier version did not have.
@@ -230,13 +229,12 @@ class Flow:
         is_new = self._changes.setdefault(name, name in journal.changes or is_at_end)
         if is_new or name in self._changed_at:
             return True
-        if self._has_edition or name in journal.changed_at:
-            place = _place()
-            has_come = self._passed >= journal.changed_at[name] if name in journal.changed_at else is_at_end
-            if place <= self._places.setdefault(name, place):  # Only a new round comes back to there.
-                self._places[name] = place
-                if has_come:
-                    self._changed_at[name] = self._passed
+        place = _place()
+        has_come = self._passed >= journal.changed_at[name] if name in journal.changed_at else is_at_end
+        if place <= self._places.setdefault(name, place):  # Only a new round comes back to there.
+            self._places[name] = place
+            if has_come:
+                self._changed_at[name] = self._passed
         return name in self._changed_at
 
     def again(self, /, *args: Any, **kwargs: Any) -> Step[NoReturn]:

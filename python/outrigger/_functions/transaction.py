@@ -8,7 +8,6 @@ import random
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
-from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 import msgspec
@@ -19,9 +18,8 @@ from .._values import carrier
 from .._values.arguments import InvalidValue, describe, encode
 from .._values.keys import with_key
 from .._values.messages import message_name, write_message
-from .._values.money import check_values
 from .._values.parameters import by_position, is_record, places
-from .._values.sql import Values, rows_from_sql, rows_of
+from .._values.sql import RULES, Values, rows_from_sql, rows_of
 from .asks import Asks
 
 if TYPE_CHECKING:
@@ -139,9 +137,9 @@ class Reader:
     _writes = 0  # How many requests have changed something.
 
     def __init__(self, ask: Asks | Callable[[dict[str, Any]], Any], time_ms: int,
-                 values: Values | None = None, note_time: Callable[[], None] = lambda: None) -> None:
+                 values: Values = RULES, note_time: Callable[[], None] = lambda: None) -> None:
         self._asks = ask if isinstance(ask, Asks) else Asks(ask)
-        self._time_ms, self._values = time_ms, values or Values()
+        self._time_ms, self._values = time_ms, values
         self._note_time = note_time
 
     @property
@@ -259,18 +257,12 @@ class Reader:
     def _statement(self, statement: str, values: Any) -> dict[str, Any]:
         if not _AS_THEY_ARE.issuperset(map(type, values)):
             if not _PLAIN.issuperset(map(type, values)):
-                is_exact = self._values.has_exact_amounts
-                statement, values = by_position(statement, values, keeps_identity=is_exact)
-                if any(type(value) is Decimal and not (is_exact and value.is_finite()) for value in values):
-                    check_values(statement, values, self._schema)
+                statement, values = by_position(statement, values, keeps_identity=True)
             values = [*map(self._values.to_sql, values)]
 
         if self._values.has_exact_amounts:
             return {"sql": statement, "values": values, "amounts": True}
         return {"sql": statement, "values": values}
-
-    def _schema(self) -> str:
-        return " ".join(self.all(str, "SELECT sql FROM sqlite_schema WHERE type = 'table'"))
 
     def _flush(self) -> None:
         if self._session:
@@ -310,7 +302,7 @@ class Transaction(Reader):
 
     def __init__(self, ask: Asks | Callable[[dict[str, Any]], Any], time_ms: int, index: int, seed: str,
                  plans: dict[Any, dict[str, Any]], caller: str | None = None,
-                 values: Values | None = None) -> None:
+                 values: Values = RULES) -> None:
         super().__init__(ask, time_ms, values)
         self._seed, self._plans = seed, plans
         self.index = index  # Of its entry in the log.
@@ -469,7 +461,7 @@ class Transaction(Reader):
             raise TypeError(f"{getattr(function, '__name__', function)} needs @app.{decorator}")
         it = describe(function, 1, self._values.is_checked)
         json = carrier.write_args(it, args, kwargs, self._values, outcome_of(plan, self._plans))
-        return str(self._request({**with_key(plan, it, json, self._values), **more, "args": msgspec.Raw(json)})["value"])
+        return str(self._request({**with_key(plan, it, json), **more, "args": msgspec.Raw(json)})["value"])
 
 
 def outcome_of(plan: dict[str, Any], plans: dict[Any, dict[str, Any]]) -> Any:

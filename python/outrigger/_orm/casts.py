@@ -102,8 +102,6 @@ class Casts:
         return Sql(_CERTAIN_DIGITS, Sql("CAST({} AS REAL)", it) if is_amount else it)
 
     def _as_integer(self, it: Any, source: Kind) -> Any:
-        if not self._kinds.has_edition:
-            return None
         if source is Kind.DECIMAL:
             whole = decimal("decimal_round({}, 0)", it)
             guarded = guards.within_integers(whole) if self._kinds.has_guards else whole
@@ -117,8 +115,7 @@ class Casts:
         return Sql(f"CAST({guards.TO_EVEN} AS INTEGER)", it) if source is Kind.FLOAT else None
 
     def _as_text(self, it: Any, kind: Kind) -> Any:
-        has_edition = self._kinds.has_edition
-        is_rounded = Call(bare(it)).name == "round" or has_edition and _is_cast_with_scale(it)
+        is_rounded = Call(bare(it)).name == "round" or _is_cast_with_scale(it)
         has_scale = is_stored(it) or is_bind(it) or is_rounded
         if kind is Kind.INTERVAL or kind is Kind.DECIMAL and not has_scale:
             advice = "Write func.round(…, SCALE) first" if kind is Kind.DECIMAL else "Use Python"
@@ -126,8 +123,6 @@ class Casts:
                 f"this {name_of(kind)} has another text than in PostgreSQL. {advice}"
             )
 
-        if not has_edition:
-            return None
         if kind is Kind.FLOAT and self._kinds.has_guards:
             return guards.text_of_float(it)
         if kind in TIMES:
@@ -145,27 +140,26 @@ class Casts:
         return guards.text_of_float(it) if is_float else it
 
     def checked(self, it: Any, type_: Any) -> Any:
-        """For each program: no column gets what its model could not read, and no integer gets a fraction."""
+        """No column gets what its model could not read, and no integer gets a fraction."""
         source, target = self._kinds.of(it), self._kinds.of_type(type_)
-        stored, has_edition = self._kinds.stored_type(type_), self._kinds.has_edition
+        stored = self._kinds.stored_type(type_)
 
         if isinstance(stored, types.Enum):
-            is_member = is_stored(it) or isinstance(it, elements.Cast) and has_edition
+            is_member = is_stored(it) or isinstance(it, elements.Cast)
             has_same_members = getattr(it.type, "enums", None) == stored.enums
             return None if is_member and has_same_members else guards.member(it, stored)
 
         if target is Kind.INTEGER and source is Kind.DECIMAL:
-            rounded = Sql("CAST(round(CAST({} AS REAL)) AS INTEGER)", it)
-            return None if has_edition else rounded  # With the edition, it gets an exact cast.
+            return None  # It gets an exact cast.
 
         is_readable = target in (source, Kind.UNKNOWN) or source in _READABLE.get(target, ())
         if target is Kind.INTEGER:
             found = guards.integer(self._kinds, it)
         elif target is Kind.TEXT:
             found = self.in_text(it)
-        elif target is Kind.UUID and not (source is target and (is_stored(it) or has_edition)):
+        elif target is Kind.UUID and source is not target:
             found = _without_dashes(guards.readable(it, target))
-        elif is_readable or target is Kind.DECIMAL and has_edition:  # Then the node checks it.
+        elif is_readable or target is Kind.DECIMAL:  # Then the node checks it.
             found = it
         else:
             found = guards.readable(it, target)

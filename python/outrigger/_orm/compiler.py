@@ -189,7 +189,7 @@ class Compiler(SQLiteCompiler):
 
     def _for_operator(self, it: Any) -> Any:
         if _json.is_element(it):
-            return _json.element(self.kinds, it) if self.kinds.has_edition else it
+            return _json.element(self.kinds, it)
         check_operator(self.kinds, it)
         if it.operator in _OF_ORDER:
             check_order(self.kinds, [it.left, *others(it)])
@@ -208,7 +208,7 @@ class Compiler(SQLiteCompiler):
             # A check keeps the text that it has in existing tables, unless that text is wrong.
             if kinds & TIMES and (Kind.DATE in kinds or not self.kinds.is_for_schema):
                 return self._times.comparison(it)
-            if kinds == {Kind.JSON} and self.kinds.has_edition:
+            if kinds == {Kind.JSON}:
                 return _json.comparison(it)
         return it
 
@@ -243,18 +243,14 @@ class Compiler(SQLiteCompiler):
         return super().visit_not_in_op_binary(binary, operator, **kw)
 
     def visit_like_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
-        if self.kinds.has_edition:
-            return self.process(texts.like(binary, "GLOB"), **kw)
-        return super().visit_like_op_binary(binary, operator, **kw)
+        return self.process(texts.like(binary, "GLOB"), **kw)
 
     def visit_not_like_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
-        if self.kinds.has_edition:
-            return self.process(texts.like(binary, "NOT GLOB"), **kw)
-        return super().visit_not_like_op_binary(binary, operator, **kw)
+        return self.process(texts.like(binary, "NOT GLOB"), **kw)
 
     def visit_ilike_case_insensitive_operand(self, element: Any, **kw: Any) -> str:
         sql = super().visit_ilike_case_insensitive_operand(element, **kw)
-        return f"unicode_{sql}" if self.kinds.has_edition else sql
+        return f"unicode_{sql}"
 
     # Functions
 
@@ -303,7 +299,7 @@ class Compiler(SQLiteCompiler):
         if call.name in ("greatest", "least"):
             return self._extreme(call)
         is_of_texts = not {Kind.DECIMAL, *TEMPORAL}.intersection(map(self.kinds.of, call.arguments))
-        if call.name in ("lower", "upper") and is_of_texts and self.kinds.has_edition:
+        if call.name in ("lower", "upper") and is_of_texts:
             return call.of(f"unicode_{call.name}", *call.arguments)
         if call.name in OF_TRUTHS:
             return call.of(OF_TRUTHS[call.name], *call.arguments)
@@ -396,9 +392,8 @@ class Compiler(SQLiteCompiler):
         return self._finished(bindparam, sql) if is_column else sql
 
     def visit_textclause(self, textclause: Any, *more: Any, **kw: Any) -> str:
-        if self.kinds.has_edition:
-            parameters = textclause._bindparams.values()
-            self.text_parameters |= {it.key for it in parameters if it.type._isnull}
+        parameters = textclause._bindparams.values()
+        self.text_parameters |= {it.key for it in parameters if it.type._isnull}
         return super().visit_textclause(textclause, *more, **kw)
 
     def _render_values(self, element: Any, **kw: Any) -> str:
@@ -418,12 +413,7 @@ class Compiler(SQLiteCompiler):
             kinds = {self.kinds.of(it) for it in column if not is_null(it)}
             is_decimal = self.kinds.of(column[0]) is Kind.DECIMAL and len(kinds) == 1
             is_mixed = Kind.DECIMAL in kinds and not is_decimal
-            if (
-                is_mixed
-                and kinds <= {Kind.DECIMAL, Kind.INTEGER}
-                and is_flat
-                and self.kinds.has_edition
-            ):
+            if is_mixed and kinds <= {Kind.DECIMAL, Kind.INTEGER} and is_flat:
                 mixed.append(at)
             elif is_mixed or Kind.DATE in kinds and kinds & TIMES:
                 name = name_of(max(kinds))
@@ -455,13 +445,12 @@ class Compiler(SQLiteCompiler):
         declared = self.kinds.of_type(type_)
         expressions = [it for it in objects if isinstance(it, elements.ColumnElement)]
         kind = max(map(self.kinds.of, expressions), default=declared)
-        # Without the edition, a program goes on getting a text where SQLAlchemy has no type.
-        is_known = isinstance(type_, types.NullType) and self.kinds.has_edition
+        lacks_type = isinstance(type_, types.NullType)
         is_mistaken = declared in (Kind.INTEGER, Kind.DECIMAL, *TEMPORAL)
-        if kind is not declared and (kind is Kind.DECIMAL or is_known or is_mistaken):
+        if kind is not declared and (kind is Kind.DECIMAL or lacks_type or is_mistaken):
             right = types.NullType() if kind is Kind.INTEGER else _RESULT_TYPES.get(kind)
             is_float = kind is Kind.DECIMAL and any(map(self.kinds.comes_from_float, expressions))
-            if is_float and self.kinds.has_edition:
+            if is_float:
                 right = types.Numeric(asdecimal=False)
             type_ = type_ if right is None else in_place_of(type_, right)
         elif (
@@ -519,7 +508,7 @@ class Compiler(SQLiteCompiler):
         kinds = {self.kinds.of(value), target}
         self._note_amounts(value, type_)
         if isinstance(value, elements.BindParameter) and len(kinds) == 1:
-            if target is not Kind.DECIMAL:  # With the edition, SQL rounds it.
+            if target is not Kind.DECIMAL:  # SQL rounds an amount.
                 self._stored_parameters[value.key] = type_
         elif (
             may_check
@@ -527,7 +516,7 @@ class Compiler(SQLiteCompiler):
             and (checked := self._casts.checked(value, type_)) is not None
         ):
             return checked
-        if target is Kind.DECIMAL and self.kinds.has_edition:
+        if target is Kind.DECIMAL:
             scale = self._decimals.scale(type_)
             fits = is_stored(it) and len(kinds) == 1 and self._decimals.scale(value.type) == scale
             # Where nothing can be converted, further digits are no reason to refuse a statement.
@@ -535,7 +524,7 @@ class Compiler(SQLiteCompiler):
             stays = (fits or scale is None) and not has_uncertain_digits
             return it if stays else self._casts.converted(value, type_)
         is_of_dates = Kind.DATE in kinds and len(kinds) == 2 and kinds <= DATED
-        is_cast = self.kinds.has_edition and self.kinds.of(value) in _CAST_TO.get(target, ())
+        is_cast = self.kinds.of(value) in _CAST_TO.get(target, ())
         return self._casts.converted(value, type_) if is_of_dates or is_cast else it
 
     def _stored_all(self, statement: Any, values: Any) -> Any:

@@ -1,7 +1,4 @@
-"""What the dialect computes for `Numeric`. Each result is a text with the collation `decimal`.
-
-Only a program with the edition gets `decimal_div` and `decimal_round`, because they need level 13.
-"""
+"""What the dialect computes for `Numeric`. Each result is a text with the collation `decimal`."""
 
 from __future__ import annotations
 
@@ -19,7 +16,7 @@ from .. import dbapi
 from .._values.parameters import tokens
 from .kinds import (
     CHOICES,
-    EXACT_WITH_EDITION,
+    EXACT_FUNCTIONS,
     SIGNS,
     Call,
     Kind,
@@ -41,7 +38,6 @@ _OF_TEXTS = re.compile(
     r"count|sign|typeof|quote|length|concat\w*|group_concat|string_agg|aggregate_strings"
     r"|decimal\w*|json\w*"
 )
-_OR_FLOAT = "or write cast(…, Float) if a float is good enough"
 
 
 class Numeric(types.Numeric[Any]):
@@ -137,12 +133,12 @@ class Decimals:
 
     def scale(self, type_: Any) -> int | None:
         type_ = self._kinds.stored_type(type_)
-        if type_.scale is None and type_.precision and self._kinds.has_edition:
+        if type_.scale is None and type_.precision:
             return 0
         return None if type_.scale is None else int(type_.scale)
 
     def converted(self, it: Any, type_: Any) -> Sql:
-        if self._kinds.has_edition and (scale := self.scale(type_)) is not None:
+        if (scale := self.scale(type_)) is not None:
             return decimal(f"decimal_round({{}}, {scale})", it)
         return decimal("{}", it)
 
@@ -155,10 +151,9 @@ class Decimals:
 
     def _as_number(self, it: Any) -> Any:
         """The node refuses to turn a decimal into a float unless the statement says so."""
-        needs_cast = self._is_collated(it) and (self._kinds.has_edition or not is_stored(it))
-        # With the edition, the node keeps a cast to NUMERIC exact, except in the schema.
+        # The node keeps a cast to NUMERIC exact, except in the schema.
         name = "REAL" if self._kinds.has_guards else "NUMERIC"
-        return Sql(f"CAST({{}} AS {name})", it) if needs_cast else it
+        return Sql(f"CAST({{}} AS {name})", it) if self._is_collated(it) else it
 
     def comparison(self, it: Any) -> Any:
         def other(value: Any) -> Any:
@@ -179,17 +174,13 @@ class Decimals:
                 f"the digits of a Numeric {sign} a float depend on the driver in PostgreSQL. Write "
                 'Decimal("1.19") or cast(…, Numeric) for the float, or cast the Numeric to Float'
             )
-        if is_exact and sign in _FUNCTIONS and (sign != "/" or self._kinds.has_edition):
+        if is_exact and sign in _FUNCTIONS:
             calls = functools.reduce(
                 lambda left, right: f"{_FUNCTIONS[sign]}({left}, {right})", ["{}"] * len(parts)
             )
             return decimal(calls, *parts)
         has_decimal = Kind.DECIMAL in map(self._kinds.of, parts)
-        if has_decimal and sign == "/" and not self._kinds.has_edition:
-            self._kinds.refuse(
-                "SQLite divides a Numeric as a float. With the edition, the division is exact"
-            )
-        elif has_decimal and sign in ("//", "%"):
+        if has_decimal and sign in ("//", "%"):
             self._kinds.refuse(
                 f"SQLite computes {sign} of a Numeric with floats or integers. "
                 "Use / and func.floor(), or compute it in Python"
@@ -207,15 +198,14 @@ class Decimals:
         is_exact = self._kinds.of(call.whole) is Kind.DECIMAL
         if name == "sum" and is_exact:
             return self._unless_empty(call, "{0}")
-        if name in EXACT_WITH_EDITION and has_decimal and self._kinds.has_edition:
-            return self._with_edition(call)
+        if name in EXACT_FUNCTIONS and has_decimal:
+            return self._exact(call)
         if name in ("min", "max", "nullif") and is_exact:
             arguments = call.changed(self.comparable)
         elif has_decimal and name not in CHOICES and not _OF_TEXTS.fullmatch(name):
-            advice = "With the edition, it is exact" if name in EXACT_WITH_EDITION else None
             self._kinds.refuse(
-                f"SQLite computes {name}() of a Numeric as a float. "
-                + (advice or f"Compute it in Python, {_OR_FLOAT}")
+                f"SQLite computes {name}() of a Numeric as a float. Compute it in Python, "
+                "or write cast(…, Float) if a float is good enough"
             )
             arguments = call.changed(self._as_number)
         elif not is_exact:
@@ -229,7 +219,7 @@ class Decimals:
         parts = call.of("decimal_sum", *values), call.of("count", *values)
         return decimal(f"CASE WHEN {{1}} THEN {template} END", *parts)
 
-    def _with_edition(self, call: Call) -> Sql:
+    def _exact(self, call: Call) -> Sql:
         value = call.arguments[0]
         if call.name == "avg":
             return self._unless_empty(call, "decimal_div({0}, {1})")

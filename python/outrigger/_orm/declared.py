@@ -33,7 +33,7 @@ class Declared:
     indexes: list[Index]
     columns: dict[str, sa.Column[Any]]  # By their names in lower case.
     dialect: sa.Dialect
-    refusal: TypeError | None  # Why the edition does not let a migration write this model.
+    refusal: TypeError | None  # Why no migration may write this model.
 
     @classmethod
     def of(cls, model: sa.Table, dialect: sa.Dialect) -> Declared:
@@ -41,13 +41,15 @@ class Declared:
             raise RuntimeError(f"there is only one schema, so remove that of {model.fullname}")
         try:
             (table, indexes), refusal = _compiled(model, dialect), None
-        except TypeError as error:  # A table that stays as it is only gets a warning.
-            (table, indexes), refusal = _compiled(model, type(dialect)()), error
+        except TypeError as error:  # A table that exists can stay as it is.
+            lenient: Any = type(dialect)()
+            lenient.describes_existing_tables = True
+            (table, indexes), refusal = _compiled(model, lenient), error
         # Earlier releases have written most expressions as SQLAlchemy's own dialect does.
         with contextlib.suppress(sa.exc.CompileError):
             plain, plain_indexes = _compiled(model, sqlite.dialect())
             for its, other in zip(_expressions(table, indexes), _expressions(plain, plain_indexes)):
-                # An index on `lower` would serve no query of the edition.
+                # An index on `lower` would serve no query, because these have `unicode_lower`.
                 its.earlier = None if re.search(r"\b(unicode_|glob\b)", its.loose) else other.loose
         columns = {it.name.lower(): it for it in model.columns}
         for key, column in table.columns.items():
@@ -80,12 +82,11 @@ class Declared:
         start = f"INSERT INTO sqlite_sequence VALUES ({literal(table.name)}, {last})"
         return [table.sql(table.spelling), *([start] if last else [])]
 
-    def counter_notes(self, new_columns: Iterable[str]) -> list[str]:
-        """With the edition, it refuses a new column that SQLite cannot count."""
-        problems = [*filter(None, (problem_of_counter(self.columns[key]) for key in new_columns))]
-        if problems and Kinds(self.dialect).has_edition:
-            raise TypeError(problems[0])
-        return problems
+    def check_counters(self, new_columns: Iterable[str]) -> None:
+        """Refuses a new column that SQLite cannot count."""
+        for key in new_columns:
+            if problem := problem_of_counter(self.columns[key]):
+                raise TypeError(problem)
 
     def lost_counters(self, old: Table, next_number: int) -> list[str]:
         """Returns what the counters of existing columns do not do. `next_number` is that of the key."""

@@ -15,8 +15,6 @@ from sqlalchemy import types
 from sqlalchemy.dialects import sqlite
 from sqlalchemy.sql import elements, functions, operators, selectable
 
-from .._values.money import strictness, warn
-
 # mypy: disable-error-code="no-untyped-call"
 
 
@@ -69,8 +67,8 @@ CHOICES = {
     "nullif": slice(None),
     "iif": slice(1, None),
 }
-# These functions of a decimal are exact only with the edition. Without it, they return floats.
-EXACT_WITH_EDITION = ("avg", "round", "abs", "floor", "ceil", "ceiling")
+# The dialect computes these functions of a decimal exactly. Those of SQLite would return floats.
+EXACT_FUNCTIONS = ("avg", "round", "abs", "floor", "ceil", "ceiling")
 BETWEEN = (operators.between_op, operators.not_between_op)
 OF_TRUTHS = {"bool_or": "max", "bool_and": "min", "every": "min"}
 NOW = ("now", "current_timestamp")
@@ -242,17 +240,16 @@ class Kinds:
 
     def __init__(self, dialect: Any, is_for_schema: bool = False) -> None:
         self.dialect = dialect
-        self.has_edition = bool(dialect.edition)
         # A check, an index or a computed column keeps the text that it has in existing tables.
         self.is_for_schema = is_for_schema
-        self.has_guards = self.has_edition and not is_for_schema
+        self.has_guards = not is_for_schema
         # Each gets the value of its parameter at each run, because SQLAlchemy compiles only once.
         self.checks: list[tuple[Any, Callable[[Any], None]]] = []
 
     def refuse(self, problem: str) -> None:
-        """For what a program may have relied on: without the edition, it only warns."""
-        with strictness(self.has_edition):
-            warn(problem)
+        """A table that an earlier release has created may have what is refused, and stay as it is."""
+        if not self.dialect.describes_existing_tables:
+            raise TypeError(problem)
 
     def stored_type(self, type_: Any) -> Any:
         type_ = getattr(type_, "_variant_mapping", {}).get("sqlite", type_)
@@ -283,8 +280,7 @@ class Kinds:
         if getattr(it, "operator", None) in (*BETWEEN, operators.inv) and declared is Kind.UNKNOWN:
             return Kind.BOOLEAN
         if isinstance(it, elements.Extract):
-            is_exact = self.has_edition and it.field.lower() in FRACTIONAL_FIELDS
-            return Kind.DECIMAL if is_exact else declared
+            return Kind.DECIMAL if it.field.lower() in FRACTIONAL_FIELDS else declared
         return self._of_call(declared, Call(it))
 
     def comes_from_float(self, it: Any) -> bool:
@@ -294,7 +290,7 @@ class Kinds:
             return kind is Kind.FLOAT and not is_bind(it)
 
         call = Call(it)
-        keeps_type = call.name in ("sum", *EXACT_WITH_EDITION)
+        keeps_type = call.name in ("sum", *EXACT_FUNCTIONS)
         parts = call.arguments[:1] if keeps_type else operands(it) or choices(it)
         return any(map(self.comes_from_float, parts))
 
@@ -304,7 +300,7 @@ class Kinds:
         if kind in (Kind.FLOAT, Kind.DECIMAL):
             return kind is Kind.FLOAT
 
-        keeps_type = call.name in ("sum", *EXACT_WITH_EDITION)
+        keeps_type = call.name in ("sum", *EXACT_FUNCTIONS)
         parts = call.arguments[:1] if keeps_type else operands(it) or choices(it)
         return call.name in _OF_FLOATS or any(map(self.has_float, parts))
 
@@ -313,26 +309,26 @@ class Kinds:
             return functools.reduce(lambda a, b: OF_TIMES.get((a, sign, b), Kind.UNKNOWN), kinds)
         if declared in (Kind.FLOAT, Kind.TEXT):
             return declared
-        if Kind.DECIMAL in kinds and (self.has_edition or sign in "+-*"):
+        if Kind.DECIMAL in kinds:
             return Kind.DECIMAL
         return max(kinds) if declared is Kind.UNKNOWN and sign in "+-*" else declared
 
     def _of_call(self, declared: Kind, call: Call) -> Kind:
         if call.name in NOW:
-            return Kind.ZONED if self.has_edition else Kind.TIME
+            return Kind.ZONED
         if not call.arguments or declared is Kind.TEXT:
             return declared
         if call.name in OF_TRUTHS:
             return Kind.BOOLEAN
         if call.name == "date_part":
             return Kind.FLOAT
-        if call.name in _DECIMAL_FUNCTIONS and self.has_edition:
+        if call.name in _DECIMAL_FUNCTIONS:
             return Kind.DECIMAL
         if call.name == "date_trunc":
             return Kind.TIME if self.of(call.arguments[-1]) is Kind.TIME else Kind.ZONED
         if call.name in ("date", "datetime") and declared is Kind.UNKNOWN:
             return Kind.DATE if call.name == "date" else Kind.TIME
-        if call.name == "sum" or self.has_edition and call.name in EXACT_WITH_EDITION:
+        if call.name in ("sum", *EXACT_FUNCTIONS):
             first = self.of(call.arguments[0])
             return first if first in (Kind.DECIMAL, Kind.INTERVAL) else declared
         return declared

@@ -15,7 +15,6 @@ from .._client.app_clients import AppClient, AsyncAppClient, Caller
 from .._functions.transaction import Reader
 from .._values.arguments import encode
 from .._values.parameters import tokens
-from .._values.sql import Values
 
 # pyright: reportPrivateUsage=false
 
@@ -50,13 +49,14 @@ class ReadingConnection(dbapi.Connection):
 
     def __init__(self, send: Callable[[str], str]) -> None:
         def ask(request: dict[str, Any]) -> Any:
+            request.pop("amounts", None)  # An operator always gets them.
             text = f"outrigger.sql {encode(request).decode()}"
             try:
                 return msgspec.json.decode(send(text))
             except (Unknown, Committed) as error:  # A read has changed nothing.
                 raise Refused(str(error)) from None
 
-        super().__init__(Reader(ask, 0, Values("sqlite")))
+        super().__init__(Reader(ask, 0))
 
     def cursor(self) -> dbapi.Cursor:
         return _Cursor(self._send)

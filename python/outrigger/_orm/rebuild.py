@@ -27,8 +27,6 @@ def quoted(name: str) -> str:
 
 @dataclasses.dataclass
 class Migration:
-    # With the edition, a value is dropped only after a person has deleted the statement that stops it.
-    stops_at_drops: bool
     notes: list[str] = dataclasses.field(default_factory=list)
     stops: list[str] = dataclasses.field(default_factory=list)
     statements: list[str] = dataclasses.field(default_factory=list)
@@ -39,9 +37,9 @@ class Migration:
         self.stops.append(f"INSERT INTO _stops SELECT {text}" + (rows and f"\n    FROM {rows}"))
 
     def drop(self, note: str, rows: str) -> None:
+        """A value is dropped only after a person has deleted the statement that stops it."""
         self.notes.append(note)
-        if self.stops_at_drops:
-            self.stop(note.partition(". ")[0], "Make sure that nobody needs the data", rows)
+        self.stop(note.partition(". ")[0], "Make sure that nobody needs the data", rows)
 
     def __str__(self) -> str:
         notes = "".join(f"-- Look at this: {' '.join(it.split())}\n" for it in self.notes)

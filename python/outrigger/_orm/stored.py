@@ -46,9 +46,9 @@ def processor(kinds: Kinds, type_: Any, write: Processor | None) -> Processor | 
         return then(_float)
     if kind is Kind.DECIMAL:
         scale = Decimals(kinds).scale(type_)
-        exact = amount_processor(kinds, type_, write) if kinds.has_edition else first
+        exact = amount_processor(kinds, type_, write)
         return exact if scale is None else rounding(exact, scale)
-    if kind is Kind.TEXT and kinds.has_edition:
+    if kind is Kind.TEXT:
         return then(lambda value: _text(value, stored.length))
     if kind in (Kind.DATE, *TIMES) and stored is type_:
         return lambda value: first(_time(value, kind))

@@ -1,4 +1,4 @@
-"""Matches texts as PostgreSQL does, for a program with the edition.
+"""Matches texts as PostgreSQL does.
 
 SQLite's LIKE ignores the case of ASCII letters, and has no escape character by default. Its GLOB
 tells the case, so the dialect turns each pattern into that of a GLOB. SQL does that, because a

@@ -84,7 +84,7 @@ class DateTime(sqlite.DATETIME):
                     raise dbapi.DataError(f"{value} is out of range in UTC") from None
             return write(value)
 
-        return write_in_utc if self.timezone or dialect.edition else write
+        return write_in_utc
 
     def result_processor(self, dialect: Any, coltype: object) -> Callable[[Any], Any]:
         read: Any = super().result_processor(dialect, coltype)
@@ -95,7 +95,7 @@ class DateTime(sqlite.DATETIME):
             utc = timezone.utc
             return value.astimezone(utc) if value.tzinfo else value.replace(tzinfo=utc)
 
-        return read_in_utc if self.timezone and dialect.edition else read
+        return read_in_utc if self.timezone else read
 
 
 def name_of(kind: Kind) -> str:
@@ -165,8 +165,6 @@ class Times:
         if len(columns) == len(sides) and len({bare(side).table for side in sides}) > 1:
             return it  # A join needs the indexes of both sides.
         left, *rights = map(self.comparable, sides)
-        if is_list and columns and columns[0] is it.left and not self._kinds.has_edition:
-            return with_sides(it, it.left, rights)
         if is_list or not columns or it.operator.__name__.startswith("is_"):
             return with_sides(it, left, rights)
         if columns[0] is it.left:
@@ -235,16 +233,11 @@ class Times:
 
     def call(self, call: Call) -> Any:
         name, kinds = call.name, [*map(self._kinds.of, call.arguments)]
-        if name in NOW and self._kinds.has_edition:
+        if name in NOW:
             return Sql("strftime('%Y-%m-%d %H:%M:%f000', 'now')")
         if name == "date_trunc" and len(kinds) == 2 and kinds[1] in DATED:
             return self._truncated(*call.arguments)
-        if (
-            name == "date_part"
-            and len(kinds) == 2
-            and kinds[1] in TEMPORAL
-            and self._kinds.has_edition
-        ):
+        if name == "date_part" and len(kinds) == 2 and kinds[1] in TEMPORAL:
             return self._part(*call.arguments)
         if name == "sum" and kinds == [Kind.INTERVAL]:
             return _from_microseconds(call.of(name, *call.changed(self._microseconds)))
@@ -294,14 +287,14 @@ class Times:
                 self._kinds.refuse(
                     f"SQLite cannot extract {field} from {name_of(kind)}, only {', '.join(listed)}"
                 )
-        if field in FRACTIONAL_FIELDS and self._kinds.has_edition:
+        if field in FRACTIONAL_FIELDS:
             time = Sql("('1970-01-01 ' || {})", it.expr) if kind is Kind.CLOCK else it.expr
             if field == "second":
                 return decimal("substr({}, 18)", Sql(padded, time))
             return decimal("decimal_mul({}, '0.000001')", self._microseconds(time))
         if field == "quarter":
             return Sql("((strftime('%m', {}) + 2) / 3)", it.expr)
-        if field in ("isodow", "isoyear") or field == "week" and self._kinds.has_edition:
+        if field in ("isodow", "isoyear", "week"):
             return Sql(f"CAST(strftime('{_ISO_FIELDS[field]}', {{}}) AS INTEGER)", it.expr)
         return it
 

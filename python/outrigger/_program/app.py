@@ -7,11 +7,10 @@ import functools
 import inspect
 import os
 import sys
-import warnings
 from collections.abc import Callable, Coroutine, Mapping
 from datetime import timedelta
 from io import BufferedReader
-from typing import IO, Any, Literal, TypeVar, get_args, overload
+from typing import IO, Any, Literal, TypeVar, overload
 
 import msgspec
 
@@ -28,19 +27,16 @@ from .._functions.transaction import (
     Reader,
     Transaction,
 )
-from .._values import carrier, money
+from .._values import carrier
 from .._values.arguments import Function, describe, short_text
 from .._values.keys import check_key
 from .._values.models import REFERENCE
-from .._values.money import FloatWarning
 from .._values.names import Dropped, code_name, rename, rename_in_schemas
-from .._values.sql import Times, Values, values_with, with_amounts
+from .._values.sql import rules_of
 from .._workflows import bytecode
 from .._workflows.replay import wake
+from . import levels
 from .conversation import (
-    LEVEL_OF_AMOUNTS,
-    LEVEL_OF_EDITIONS,
-    LEVEL_OF_RESULTS,
     Conversation,
     Report,
     Request,
@@ -55,8 +51,6 @@ from .effects import Attempt, ManyEffects, RunningEffect, failure, limits, succe
 
 F = TypeVar("F", bound=Callable[..., Any])
 W = TypeVar("W", bound=Callable[..., Coroutine[Any, Any, Any]])
-# The package is no part of a version, and replays old entries. So its corrections begin at a level.
-_LEVEL_OF_EXACT_TYPES = 8
 # The functions that a kind of run can name, where that is more than the functions of its own kind.
 _CALLABLE_AS = {"timer": ("timer", "command"), "step": ("timer", "command")}
 _ASKED_AS = {"command": "timer", "timer": "timer", "effect": "effect", "workflow": "start"}
@@ -66,7 +60,7 @@ _NEEDS_EDITION = (
     "unchecked. With the package outrigger 0.1.22, add edition=2027 by the steps of docs/reference/editions.md. "
     "Or upgrade the node to 0.2.0 or later")
 _OLDER_TIMES = (
-    'times="rfc3339" is not supported: a time is stored as SQLite writes it. Replace it with edition=2027, '
+    'times="rfc3339" is not supported: a time is stored as SQLite writes it. Remove it, name edition=2027, '
     "and convert stored times as docs/reference/editions.md shows")
 
 
@@ -76,28 +70,26 @@ class App:
     `migrations` is a directory with files such as `001_tables.sql`, or in the layout of another tool,
     beside the file that creates the app. Or it maps names to SQL, in order.
 
-    `edition=2027` chooses the present rules, and a new program should name it. A program without it
-    keeps the rules of earlier releases: see docs/reference/editions.md. Only such a program needs `times`.
+    `edition` and `times` are only for a cluster that comes from an earlier release: see docs/reference/editions.md.
 
     The leader runs each command, timer and outcome, and all nodes repeat what it wrote. So it may use
     the clock and any library. It runs again if its leader fails first: act outside only in an effect.
 
     ```python
-    app = App("cinema", "migrations", edition=2027)
+    app = App("cinema", "migrations")
     ```
     """
 
     def __init__(self, name: str, migrations: str | os.PathLike[str] | Mapping[str, str], *,
-                 edition: Literal[2027] | None = None, times: Times | None = None) -> None:
+                 edition: Literal[2027] | None = None, times: Literal["sqlite", "rfc3339"] | None = None) -> None:
         if edition is not None and (type(edition) is not int or edition != _EDITION):
             raise ValueError(f"this release knows only the edition {_EDITION}, not {edition!r}")
-        if times not in (None, *get_args(Times)):
+        if times not in (None, "sqlite", "rfc3339"):
             raise ValueError(f'times must be "sqlite" or "rfc3339", not {times!r}')
         if edition and times == "rfc3339":
-            raise ValueError(f'the edition {edition} stores times as SQLite does. Remove times="rfc3339", '
-                             "and convert stored times as docs/reference/editions.md shows")
-        self._edition, self._names_edition, self._named_times = _EDITION, edition is not None, times
-        self._times: Times | None = "sqlite"
+            raise ValueError(_OLDER_TIMES)
+        self._names_edition, self._times = edition is not None, times
+        self._has_older_node = False  # Whether a node of release 0.1.22 or earlier has sent `hello`.
         creator = sys._getframe(1).f_globals
         self.name, self._module, self._cluster = name, creator.get("__name__"), ""
         if isinstance(migrations, Mapping):
@@ -307,7 +299,6 @@ class App:
         """
         if sys.stdin.isatty():
             sys.exit(f"Start this program with: outrigger dev -- python3 {sys.argv[0]}")
-        warnings.simplefilter("ignore", FloatWarning, append=True)  # The node logs them.
         reading, writing = _take_over_process()
         if sys.breakpointhook is sys.__breakpointhook__ and not os.environ.get("PYTHONBREAKPOINT"):
             sys.breakpointhook = _pass_breakpoint
@@ -330,7 +321,8 @@ class App:
             os._exit(0)  # Python would wait for the threads of effects that hang.
 
     def _hello(self, request: Request) -> dict[str, Any]:
-        if request.edition is None and not self._names_edition:
+        self._has_older_node = request.edition is None
+        if self._has_older_node and not self._names_edition:
             return {"error": _NEEDS_EDITION}
 
         self._cluster, tables = request.cluster, self._declare()
@@ -359,7 +351,7 @@ class App:
                 "description": inspect.getdoc(it.function), "args": args, "result": result}
         if not self._names_edition:
             tables["assumes_edition"] = True  # Tables that have run without the edition must not follow it unasked.
-        if self._named_times == "rfc3339":
+        if self._times == "rfc3339":
             tables["flaws"].append(_OLDER_TIMES)  # It is no error, because a kept version with it must start.
         if self._limits:
             tables["effects"] = self._limits
@@ -371,31 +363,28 @@ class App:
 
     def _run(self, request: Request, requests: IO[bytes], answers: IO[bytes], report: Report) -> None:
         run = Conversation(request, requests, answers, report)
-        strictness = money.set_strictness(bool(self._edition))
-        try:
-            run.finish(lambda: self._call(request, run.asks, run.note_time))
-        finally:
-            money.reset_strictness(strictness)
+        run.finish(lambda: self._call(request, run.asks, run.note_time))
 
     def _call(self, request: Request, ask: Asks | Callable[[dict[str, Any]], Any],
               note_time: Callable[[], None] = lambda: None) -> bytes:
         kind, name = request.kind, request.name
+        if self._has_older_node and kind != "query" and not request.proof:
+            levels.check_level_of_older_node(request.level)
+
         if kind == "workflow":
             journal = request.workflow or Journal()
-            rules = self._rules(request.level, bool(journal.edition))  # A workflow keeps the rule with which it began.
+            rules = rules_of(without_edition=journal.edition is None)  # A workflow keeps the rules with which it began.
             if request.proof:
                 rules = dataclasses.replace(rules, is_proof=True)
-            return wake(self._describe(kind, name), request.args, journal, self._plans, rules, bool(self._edition),
+            return wake(self._describe(kind, name), request.args, journal, self._plans, rules,
                         self._kinds, request.proof.messages if request.proof else [])
-        if self._edition and kind != "query" and request.level < LEVEL_OF_EDITIONS:  # An older node ignores the edition.
-            raise RuntimeError(f"the edition {self._edition} needs level {LEVEL_OF_EDITIONS}: "
-                               "upgrade all nodes, and release the level if you hold it")
-        is_checked = kind in ("query", "step") or request.level >= LEVEL_OF_RESULTS
-        it = self._describe(kind, name, is_checked)
-        is_exact = kind in ("query", "step") or request.level >= _LEVEL_OF_EXACT_TYPES
-        function, values = it.function, self._rules(request.level, not request.without_edition, is_exact, is_checked)
-        if request.amounts and (kind == "query" or request.level >= LEVEL_OF_EDITIONS):
-            values = with_amounts(values, kind == "query" or request.level >= LEVEL_OF_AMOUNTS, bool(self._edition))
+
+        if levels.runs_on_each_copy(kind, request.level):
+            values = levels.rules_for_each_copy(request.level, self._times)
+        else:
+            values = rules_of(request.without_edition)
+        it = self._describe(kind, name, values.is_checked)
+        function = it.function
         try:
             args = (it.keywords(it.read_args(request.args, kind == "query")) if kind in ("command", "query")
                     else carrier.read_keywords(it, request.args, values.is_strict, kind != "outcome"))
@@ -413,16 +402,12 @@ class App:
         if kind == "step":
             return tx._run(lambda: function(tx, **args), lambda result: carrier.write_result(it, result, values))
         if kind != "outcome":
-            return tx._run(lambda: function(tx, **args), lambda result: it.write_result(result, is_exact))
+            return tx._run(lambda: function(tx, **args), lambda result: it.write_result(result, values.is_exact))
         text, failure = request.outcome.get("result"), request.outcome.get("error")
         if text == "":  # Only the trial of an upgrade sends that. It cannot know a value of the type.
             text, failure = None, "the effect has no result"
         result = None if text is None else carrier.read_result(describe(self._effects[name]), text.encode(), values.is_strict)
         return tx._run(lambda: function(tx, Outcome(request.work, result, failure), **args), lambda _: b"null")
-
-    def _rules(self, level: int, may_refuse: bool = True, is_exact: bool = True, is_checked: bool = True) -> Values:
-        is_whole = level >= LEVEL_OF_EDITIONS
-        return values_with(self._times, is_exact, is_checked, is_whole, is_whole and may_refuse and bool(self._edition))
 
     def _describe(self, kind: str, name: str, is_checked: bool = True) -> Function:
         found, function = self._functions.get(name, ("", print))
@@ -437,14 +422,13 @@ class App:
         it = None
         try:
             it = self._describe(request.kind, request.name)
-            # The node also asks before each effect, and without the edition such an effect has always run.
-            carrier.read_keywords(it, request.args, bool(self._edition or request.proof), request.kind != "outcome")
+            carrier.read_keywords(it, request.args, True, request.kind != "outcome")
         except Exception as error:  # noqa: BLE001 (The class of an argument can raise anything.)
             return {"error": short_text(f"{it.name}: {_text_of(error)}" if it else _text_of(error))}
         return {}
 
     def _perform(self, request: Request) -> dict[str, Any]:
-        effect = RunningEffect(request, self._rules(request.level, not request.without_edition))
+        effect = RunningEffect(request)
         try:
             it = self._describe("effect", effect.name)
             result = it.function(effect, **carrier.read_keywords(it, effect.stored_args, False))
@@ -458,7 +442,7 @@ class App:
         def answer(end: dict[str, Any]) -> None:
             send(answers, {"id": request.id, **end})
 
-        effect, it = RunningEffect(request, self._rules(request.level, not request.without_edition)), None
+        effect, it = RunningEffect(request), None
         try:
             it = self._describe("effect", effect.name)
             args = carrier.read_keywords(it, effect.stored_args, effect.rules.is_strict)

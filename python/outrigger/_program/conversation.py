@@ -18,12 +18,9 @@ from .._functions.transaction import NotFound
 from .._values.arguments import encode, short_text
 from .._values.attributes import write_attributes
 from .._values.for_clients import write_for_client
-from .._values.money import untold
+from .levels import runs_on_each_copy
 
 _SHORTAGES = (errno.EIO, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOSPC)
-LEVEL_OF_RESULTS = 9
-LEVEL_OF_EDITIONS = 13
-LEVEL_OF_AMOUNTS = 14
 tracebacks = Tracebacks()
 
 
@@ -50,8 +47,6 @@ class Request(msgspec.Struct):
     workflow: Journal | None = None
     proof: Proof | None = None
     level: int = 0
-    lists: bool = False
-    amounts: bool = False  # The node gives the amounts in a statement their types.
     done: Any = None
 
 
@@ -65,7 +60,7 @@ class Conversation:
     def __init__(self, request: Request, requests: IO[bytes], answers: IO[bytes], report: Report) -> None:
         self._request, self._answers, self._report = request, answers, report
         self._pipe = pipe = _Pipe(request.id, requests, answers)
-        self.asks = Asks(pipe.exchange, request.lists)
+        self.asks = Asks(pipe.exchange, takes_lists=True)
         self._has_read_time = False
 
     def note_time(self) -> None:
@@ -80,8 +75,6 @@ class Conversation:
         self._pipe.has_ended = True
         if self._request.kind == "query" and not self._has_read_time and "error" not in end:
             end["timeless"] = True  # The node then repeats a watched query only after a write.
-        if untold:
-            end["warning"] = untold.pop(0)
         send(self._answers, {"id": self._request.id, **end})
 
     def _failed(self, error: Exception) -> dict[str, Any]:
@@ -89,7 +82,7 @@ class Conversation:
         # Work that is refused is dropped. A row that is missing may be a bug. A workflow can handle both.
         is_bug = isinstance(error, NotFound) and request.work and request.kind != "step"
         if isinstance(error, Refused) and not is_bug:
-            data = write_attributes(error) if request.kind == "step" and request.level >= LEVEL_OF_EDITIONS else {}
+            data = write_attributes(error) if request.kind == "step" else {}
             if request.kind in ("command", "query") and not request.work:
                 try:
                     data = write_for_client(error)
@@ -97,7 +90,7 @@ class Conversation:
                     return self._failed(problem)
             return {"refused": short_text(_text_of(error)), "kind": kind_of(error), **data}
         end = {"error": short_text(self._report(error, request)), "traceback": traceback_of(error)}
-        if request.level >= LEVEL_OF_RESULTS and _is_trouble(error):
+        if _is_trouble(error) and not runs_on_each_copy(request.kind, request.level):
             end["kind"] = "machine"  # Another node may run it.
         return end
 
@@ -126,7 +119,7 @@ def _is_trouble(error: Exception) -> bool:
 
 def report_error(error: Exception, request: Request) -> str:
     is_shortage = getattr(error, "errno", None) in _SHORTAGES
-    if request.work and is_shortage and request.level < LEVEL_OF_RESULTS:
+    if request.work and is_shortage and runs_on_each_copy(request.kind, request.level):
         raise error  # The program restarts, and runs it again. About a command, a majority decides.
     tracebacks.log(error)
     return f"{type(error).__name__}: {_text_of(error)}"

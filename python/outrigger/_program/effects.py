@@ -21,7 +21,7 @@ from .._base.tracebacks import Tracebacks, members, traceback_of
 from .._functions.transaction import MILLISECOND, QueryFailed
 from .._values import carrier
 from .._values.arguments import Function, encode, short_text
-from .._values.sql import Values
+from .._values.sql import rules_of
 from .conversation import Request, decode
 
 if TYPE_CHECKING:
@@ -37,9 +37,10 @@ class RunningEffect(Effect):
 
     __slots__ = ("_deadline", "_stop_file", "rules", "stored_args")
 
-    def __init__(self, request: Request, rules: Values) -> None:
+    def __init__(self, request: Request) -> None:
         super().__init__(decode(request.effect), request.attempt)
-        self.stored_args, self.rules, self._stop_file = encode(self.data), rules, request.stop_file
+        self.stored_args, self._stop_file = encode(self.data), request.stop_file
+        self.rules = rules_of(request.without_edition)
         if isinstance(self.data, dict):
             self.data.pop(carrier.NOTES, None)
         self._deadline = math.inf if request.timeout_ms is None else time.monotonic() + request.timeout_ms / 1000
@@ -66,14 +67,12 @@ def success(function: Function, effect: RunningEffect, result: object) -> dict[s
     """Returns the answer for an effect that has returned."""
     try:
         json = carrier.write_result(function, result, effect.rules)
-        if effect.rules.is_whole and len(json) > carrier.MAX_BYTES:  # The node could not even read the id of a very long answer.
+        if len(json) > carrier.MAX_BYTES:  # The node could not even read the id of a very long answer.
             raise ValueError(f"its result has more than {carrier.MAX_BYTES >> 10} KiB as JSON: {len(json)} bytes. "
                              "Keep the data in a table or a bucket, and return its key")
         return {"result": json.decode()}
     except Exception as error:  # noqa: BLE001 (Another try would repeat the effect.)
-        if effect.rules.is_whole:
-            return {"error": short_text(_text_of(error)), "kind": "result"}
-        return {"result": {"refused": short_text(f"done, but {_text_of(error)}")}}
+        return {"error": short_text(_text_of(error)), "kind": "result"}
 
 
 def failure(effect: Effect, error: BaseException, log: Callable[[BaseException], object]) -> dict[str, Any]:

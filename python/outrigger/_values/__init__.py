@@ -1,7 +1,7 @@
 """Converts values: arguments, results, the values and rows of SQL, and what a workflow stores.
 
 - `arguments`: the arguments and results of a program's functions
-- `sql`, `parameters`, `money`: the values and rows of SQL; named values and lists; warnings about floats
+- `sql`, `parameters`: the values and rows of SQL; named values and lists
 - `carrier`, `differences`, `tagged`, `unread`: lets a value arrive equal at another of the program's functions
 - `keys`, `messages`, `attributes`, `classes`: the key of an effect; messages and refusals of workflows, and their classes
 - `for_clients`: the attributes that a refusal brings to its client

@@ -19,10 +19,9 @@ from .._base.errors import Refused, _text_of
 from .arguments import Function, encode
 from .carrier import MAX_BYTES, carrier_of, read_value, write_value
 from .names import dropped_names, lost_member, stable_names
-from .sql import Values
+from .sql import RULES
 from .tagged import tagged, untagged
 
-_STRICT = Values(is_whole=True, is_strict=True)
 _MAX_NAMES = 100
 _ROOM_FOR_LOST = 64 << 10  # For the name and the reason of each of these attributes.
 _MAX_TEXT = 200
@@ -49,7 +48,7 @@ def write_attributes(error: Refused) -> dict[str, Any]:
             try:
                 place, json = found.tagged, encode(tagged(value))
             except TypeError:
-                place, json = found.declared, write_value(_carrier(type(error), own), value, _STRICT)
+                place, json = found.declared, write_value(_carrier(type(error), own), value, RULES)
             if len(json) > room:
                 raise ValueError(f"the attributes have more than {(MAX_BYTES - _ROOM_FOR_LOST) >> 10} KiB")
             place[name], room = msgspec.Raw(json), room - len(json)
@@ -76,7 +75,7 @@ def read_refusal(kind: Any, detail: str, data: msgspec.Raw, is_strict: bool, dro
             if drops_nothing:
                 raise TypeError(f"the attribute {at} of {name} does not fit the present type: {_text_of(problem)}") from None
             found.lost[at] = f"it does not fit the present type: {_text_of(problem)}"[:_MAX_TEXT]
-    if not is_strict:  # As in earlier releases, the attribute is missing, or is that of the class.
+    if not is_strict:  # A workflow that began without the edition finds no attribute, or that of the class.
         found.lost.clear()
     with contextlib.suppress(Exception):  # Its `__str__` may read what has not come.
         if not found.lost and str(error := _built(kind, detail, values)) == detail:

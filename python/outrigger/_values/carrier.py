@@ -20,7 +20,6 @@ import msgspec
 from .._base.errors import Refused
 from .arguments import Function, describe, encode, read_members
 from .differences import Differences, Fix, can_vary, mended
-from .money import tell
 from .names import lost_member
 from .sql import Values
 from .unread import check_read
@@ -32,7 +31,6 @@ _WRAPPED = b"{" + _NOTES_KEY
 _FAILURES = (TypeError, ValueError, OverflowError, Refused, msgspec.MsgspecError)
 _UNEQUAL = "a value would arrive as another value. Send it in a simpler type"
 _carriers: dict[Any, Function] = {}
-_told: set[Function] = set()  # The node's log has a warning about their values.
 
 
 class _Notes(msgspec.Struct, omit_defaults=True):
@@ -158,8 +156,6 @@ def write_result(function: Function, result: Any, rules: Values, is_shown: bool 
         json = function.write_result(result)
         return json, {"result": function.read_result(json)}
 
-    if not rules.is_whole:
-        return function.write_result(result)
     if result is None:
         return _write_none(function)
     carrier = _for_result(function)
@@ -197,7 +193,7 @@ def write_value(carrier: Function, value: Any, rules: Values) -> bytes:
         return bytes(read_members(json)[name]), carrier.read_args(json)
 
     [name] = carrier.positional
-    return _alone(carrier, _choose(carrier, {name: value}, rules, as_released)) if rules.is_whole else as_released()[0]
+    return _alone(carrier, _choose(carrier, {name: value}, rules, as_released))
 
 
 def read_value(carrier: Function, json: bytes, drops_nothing: bool = False) -> Any:
@@ -237,8 +233,8 @@ def _for_result(function: Function) -> Function:
 
 def _choose(function: Function, sent: dict[str, Any], rules: Values,
             as_released: Callable[[], tuple[bytes, dict[str, Any]]]) -> bytes | _Draft:
-    """Without the edition, a value keeps the bytes of earlier releases unless a draft is better, because these bytes make
-    the id of an effect. And no value is refused that those releases have taken.
+    """In a workflow that began without the edition, a value keeps the bytes of earlier releases unless a draft is better,
+    because these bytes make the id of an effect. And no value is refused that those releases have taken.
     """
     if rules.is_strict:
         return _without_loss(function, _draft(function, sent, True))
@@ -252,18 +248,13 @@ def _choose(function: Function, sent: dict[str, Any], rules: Values,
     is_needed = bool(found.fixes or _has_notes(json) or _left_out(function, sent, False))
     if not (is_needed or found.losses):
         return json
-    chosen: bytes | _Draft = json
     with contextlib.suppress(Exception):  # The bytes of earlier releases are still there.
         draft = _draft(function, sent, False)
         # A dict in place of a model has the aliases as its keys.
         if ((is_needed or len(draft.losses) < len(found.losses)) and len(draft.json(True)) <= MAX_BYTES
                 and not (draft.losses and function.is_ambiguous)):
-            chosen = draft
-    losses = chosen.losses if isinstance(chosen, _Draft) else found.losses or [_UNEQUAL]
-    if losses and function not in _told:
-        _told.add(function)
-        tell(f"{function.name}: {losses[0]}. With the edition, that is an error")
-    return chosen
+            return draft
+    return json
 
 
 def _without_loss(function: Function, draft: _Draft) -> _Draft:

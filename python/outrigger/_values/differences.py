@@ -102,7 +102,7 @@ class Differences:
             return
         self._lose(path, f"has the class {type(sent).__name__}, and would arrive as {type(read).__name__}. "
                          "Declare the type that it has, or convert it to the declared type")
-        # Without the edition it still travels, so its parts must be right.
+        # In a workflow that began without the edition it still travels, so its parts must be right.
         own, other = _parts(sent), _parts(read)
         if own is None or other is None:
             return

@@ -9,7 +9,6 @@ from typing import Any
 from . import carrier
 from .arguments import Function
 from .names import code_name
-from .sql import Values
 
 _MAX_BYTES = 1000
 
@@ -25,17 +24,10 @@ def check_key(effect: Callable[..., Any], key: Any) -> None:
         ) from None
 
 
-def with_key(
-    plan: dict[str, Any], function: Function, json: bytes, rules: Values
-) -> dict[str, Any]:
+def with_key(plan: dict[str, Any], function: Function, json: bytes) -> dict[str, Any]:
     """Returns the members of a request. The key's function gets what the effect will get."""
     if "key" not in plan:
         return plan
-    if not rules.is_whole:
-        raise RuntimeError(
-            f"the key of {function.name} needs level 13: "
-            "upgrade all nodes, and release the level if you hold it"
-        )
     key = plan["key"](**function.keywords(carrier.read_args(function, json)))
     if not isinstance(key, str):
         raise TypeError(

@@ -23,7 +23,6 @@ class _Place(NamedTuple):
     name: str | None  # `None` for `?` and for numbers.
     number: int  # Of its value, from 0.
     before: tuple[str, ...]  # The two tokens before it, in lower case.
-    after: str
     is_item: bool  # Of `IN (…)`.
 
 
@@ -49,7 +48,7 @@ def places(statement: str) -> list[_Place]:
         number = int(name) - 1 if name.isdecimal() else numbers.setdefault(name, count) if name else count
         count = max(count, number + 1)
         found.append(_Place(token.start(), token.end(), None if name.isdecimal() else name or None,
-                            number, tuple(texts[at:at + 2]), texts[at + 3],
+                            number, tuple(texts[at:at + 2]),
                             brackets[-1] == "in" and texts[at + 1] in ("(", ",") and texts[at + 3] in (")", ",")))
     return found
 

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from datetime import datetime, timezone
 from decimal import Decimal
 from types import GenericAlias
-from typing import Any, Literal
+from typing import Any
 
 import msgspec
 from msgspec import inspect as info
@@ -24,12 +24,10 @@ from .._base.errors import _text_of
 from .arguments import InvalidValue, check_finite, encode
 from .differences import Differences, place_of
 from .models import Modelled, as_stored, as_stored_whole
-from .money import warn
 from .names import by_stable_names, give_stable_names
 from .shapes import alternatives, by_code_names
 from .survey import Survey, is_model
 
-Times = Literal["sqlite", "rfc3339"]
 _SPECIAL: dict[Any, Callable[[Any], Any]] = {"int": int, "float": float, "base64": base64.b64decode}
 _WITHOUT_ZONE = re.compile(r"\d{4}-\d\d-\d\d[ Tt]\d\d:\d\d:\d\d(\.\d+)?")
 _NUMBER = re.compile(r"-?[0-9]+(\.[0-9]+)?")
@@ -39,18 +37,24 @@ _OF_JSON = (info.CollectionType, info.DictType, info.TupleType, info.NamedTupleT
             info.DataclassType, info.TypedDictType)
 
 
+class FloatWarning(UserWarning):
+    """Nothing gives this warning. A program can still import it, or name it in a filter."""
+
+
 @dataclasses.dataclass(frozen=True)
 class Values:
     """The rules for one run of a function."""
 
-    times: Times | None = None
-    is_exact: bool = True  # False for an entry that 0.1.12 or earlier may have applied.
-    is_checked: bool = True  # False for an entry that each node runs.
-    is_whole: bool = False  # From level 13 on, all nodes can read what `carrier` writes.
-    is_strict: bool = False  # With the edition, a value that would arrive as another value is refused.
+    # A value that would arrive as another value is refused, except in a workflow that began without the edition.
+    is_strict: bool = True
     is_proof: bool = False  # The run tells whether a version fits what is stored.
-    marks_decimals: bool = False  # The node takes a `Decimal` as such, and not only as a text.
-    has_exact_amounts: bool = False  # With the edition, from level 14 on, ordinary arithmetic on amounts is exact.
+
+    # The rest differs only for an entry that each copy runs: see `_program/levels.py`.
+    is_whole: bool = True  # Stored arguments have the notes of `carrier`.
+    is_checked: bool = True  # The constraints of pydantic count.
+    is_exact: bool = True  # A value has the fields of its declared type, and no others.
+    has_exact_amounts: bool = True  # The node takes a `Decimal` as an amount, and not only as a text.
+    has_older_times: bool = False  # A time has six digits after the seconds, and `Z` if it has a zone.
 
     @property
     def drops_nothing(self) -> bool:
@@ -68,8 +72,9 @@ class Values:
             return {"base64": base64.b64encode(value).decode()}  # pyright: ignore
         if isinstance(value, datetime):
             return self._time(value)
-        # NaN and infinity are no amounts. They go on as texts, which a column of amounts refuses.
-        if isinstance(value, Decimal) and self.marks_decimals and value.is_finite():
+        if isinstance(value, Decimal) and self.has_exact_amounts:
+            if not value.is_finite():
+                raise InvalidValue(f"{value} is not a finite number, so it is no amount")
             return {"decimal": Decimal.__str__(value)}
         if hasattr(value, "get_secret_value"):
             return self.to_sql(value.get_secret_value())
@@ -112,9 +117,10 @@ class Values:
             except OverflowError:
                 raise InvalidValue(f"{value} is out of range in UTC") from None
         text = value.isoformat(" ", "microseconds")
-        if self.times == "sqlite":  # Each time has one text, and the texts have the order of the times.
-            return text.removesuffix(".000000") if not value.microsecond else text.removesuffix("000")
-        return f"{text}Z" if has_zone else text
+        if self.has_older_times:
+            return f"{text}Z" if has_zone else text
+        # Each time has one text, and the texts have the order of the times.
+        return text.removesuffix(".000000") if not value.microsecond else text.removesuffix("000")
 
     def from_rows(self, kind: Any, columns: list[str], rows: list[tuple[Any, ...]]) -> list[Any]:
         """A class with fields takes the columns by name, a tuple in order, and any other type only one."""
@@ -124,13 +130,13 @@ class Values:
         return [*map(read(self, kind, tuple(columns)), rows)]
 
 
-values_with = functools.cache(Values)  # There are few kinds, and each command needs one.
+RULES = Values()
+_WITHOUT_EDITION = Values(is_strict=False)
 
 
-@functools.cache
-def with_amounts(rules: Values, has_level: bool, has_edition: bool) -> Values:
-    """Returns the rules for a node that gives amounts their types. `has_level`: it may use the functions of level 14."""
-    return dataclasses.replace(rules, marks_decimals=True, has_exact_amounts=has_level and has_edition)
+def rules_of(without_edition: bool) -> Values:
+    """`without_edition`: the run belongs to a workflow that began without the edition."""
+    return _WITHOUT_EDITION if without_edition else RULES
 
 
 def rows_of(answer: dict[str, Any]) -> list[tuple[Any, ...]]:
@@ -191,9 +197,9 @@ def _reader(rules: Values, kind: Any, columns: tuple[str, ...]) -> Callable[[Any
 
     def convert(row: Any) -> Any:
         for at in exact:
-            if type(row[at]) is float:
-                warn(f"SQLite has computed or stored {columns[at]} as a float, and it is read as a Decimal. "
-                     "Declare money TEXT COLLATE decimal, and write decimal_sum, decimal_add or decimal_mul")
+            if type(row[at]) is float and rules.has_exact_amounts:
+                raise TypeError(f"SQLite has computed or stored {columns[at]} as a float, and it is read as a Decimal. "
+                                "Declare money TEXT COLLATE decimal, and write decimal_sum, decimal_add or decimal_mul")
         if texts:
             row = list(row)
             for at, read in texts:
@@ -273,7 +279,7 @@ def _text_reader(rules: Values, kind: info.Type, column: str, declared: Any) -> 
         prepare = _before_pydantic(declared, column) if rules.is_checked else None
         return as_json if prepare is None else lambda text: prepare(as_json(text))
     for it in members:
-        if isinstance(it, info.DateTimeType) and it.tz is not False and rules.times == "sqlite":
+        if isinstance(it, info.DateTimeType) and it.tz is not False and not rules.has_older_times:
             return in_utc
         if isinstance(it, _BYTES) and rules.is_exact:
             return refuse

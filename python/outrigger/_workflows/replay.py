@@ -32,12 +32,12 @@ _PLAIN = frozenset(("call", "effect", "sleep", "receive", "child"))
 
 
 def wake(function: Function, args: msgspec.Raw, journal: Journal, plans: _steps.Plans, rules: Values,
-         has_edition: bool, kinds: dict[str, str], kept: list[KeptMessage]) -> bytes:
+         kinds: dict[str, str], kept: list[KeptMessage]) -> bytes:
     """Returns the `value` for the node. It raises no `Refused`: that of the workflow is in the value."""
     had_asyncio = "asyncio" in sys.modules
-    answer = _Replay(function, Flow(journal, has_edition), plans, rules, kinds).run(args)
+    answer = _Replay(function, Flow(journal), plans, rules, kinds).run(args)
     if not had_asyncio and "asyncio" in sys.modules:  # The workflow has imported it, so it had no trap.
-        answer = _Replay(function, Flow(journal, has_edition), plans, rules, kinds).run(args)
+        answer = _Replay(function, Flow(journal), plans, rules, kinds).run(args)
     for it in kept:
         try:
             check_kept(it.name, bytes(it.value), (function.function, *plans))
@@ -141,7 +141,7 @@ class _Replay:
     def _wait(self, asked: Step[Any], steps: tuple[Step[Any], ...]) -> dict[str, Any]:
         written = [self._checked(it, _steps.write, it, self._plans, self._rules) for it in steps]
         wait = {"first": asked._kind == "first", "steps": written}
-        if self._flow._journal.edition:
+        if self._flow._journal.edition:  # Otherwise the node has the rule with which the workflow began.
             wait["compensates"] = self._follows_refusal(asked._handled)
         return {"wait": wait}
 
@@ -176,7 +176,7 @@ class _Replay:
             self._raise_mistakes(end if self._mistakes else None)
         has_reader = self._flow._journal.is_child  # The end of another workflow is only for clients.
         if isinstance(end, Refused):
-            data = write_attributes(end) if has_reader and self._rules.is_whole else {}
+            data = write_attributes(end) if has_reader else {}
             return {"refused": {"kind": kind_of(end), "detail": short_text(_text_of(end)), **data}}
         if isinstance(end, StopIteration) and has_reader:
             json = self._checked("return", carrier.write_result, self._function, end.value, self._rules, True)

@@ -92,7 +92,7 @@ def write(step: Step[Any], plans: Plans, rules: Values) -> dict[str, Any]:
         # Rounded up, or a loop that sleeps until a deadline would never reach the deadline.
         written["after_ms"] = max(-(-delay // MILLISECOND), 0)
     if step._kind == "effect":
-        plan = with_key(plans[step._target], describe(step._target, 1, True), bytes(written["args"]), rules)
+        plan = with_key(plans[step._target], describe(step._target, 1, True), bytes(written["args"]))
         written.update((key, it) for key, it in plan.items() if key != "effect" and it is not None)
     return written
 

@@ -21,7 +21,7 @@ VALUE = "a-value-of-a-row"
 PROGRAM = f"""
 from outrigger import App, Transaction
 
-app = App("notes", migrations={{"1": "CREATE TABLE notes (number INTEGER PRIMARY KEY, entry INTEGER, text TEXT); CREATE TABLE ballast (bytes BLOB)"}}, edition=2027)
+app = App("notes", migrations={{"1": "CREATE TABLE notes (number INTEGER PRIMARY KEY, entry INTEGER, text TEXT); CREATE TABLE ballast (bytes BLOB)"}})
 
 @app.command
 def note(tx: Transaction, number: int) -> None:

@@ -18,7 +18,7 @@ from outrigger import App, Effect, Flow, Transaction
 from dataclasses import dataclass
 
 MIGRATIONS = {"1": "CREATE TABLE notes (text TEXT)"}
-app = App("billing", migrations=MIGRATIONS, edition=2027)
+app = App("billing", migrations=MIGRATIONS)
 
 @dataclass
 class Go:

@@ -26,7 +26,7 @@ next_version = App("notes", {"1": TABLES, "2": "CREATE TABLE added AS SELECT 7"}
 BILLS = """CREATE TABLE bills (at TEXT DEFAULT CURRENT_TIMESTAMP); INSERT INTO bills SELECT text FROM notes;
     UPDATE bills SET at = CASE WHEN at GLOB '*.000000*' THEN substr(at, 1, 19)
     WHEN at GLOB '*.???000*' THEN substr(at, 1, 23) ELSE rtrim(at, 'Z') END"""
-billing = App("notes", {"1": TABLES, "2": BILLS}, times="sqlite")
+billing = App("notes", {"1": TABLES, "2": BILLS})
 START, MS = datetime(2026, 1, 1, tzinfo=timezone.utc), timedelta(milliseconds=1)
 STORED_USER: Any = {"name": "ann", "hash": "secret"}
 
@@ -168,7 +168,7 @@ def rows(db: Reader, take: str, sql: str) -> Any:
 
 @app.effect
 def welcome(effect: Effect) -> User:
-    return STORED_USER
+    return {"name": "ann"}
 
 
 @app.outcome(welcome)

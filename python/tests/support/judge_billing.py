@@ -14,7 +14,7 @@ from outrigger import App, Effect, Flow, Outcome, Reader, Refused, TimedOut, Tra
 TABLES = """
 CREATE TABLE accounts (name TEXT PRIMARY KEY, credit INTEGER NOT NULL, card TEXT, is_open INTEGER);
 CREATE TABLE events (name TEXT NOT NULL, what TEXT NOT NULL)"""
-app = App("billing", {"1": TABLES}, edition=2027)
+app = App("billing", {"1": TABLES})
 
 
 @dataclass

@@ -24,7 +24,7 @@ TABLES = '''CREATE TABLE invoices (
     id TEXT PRIMARY KEY, cents INTEGER NOT NULL, way TEXT NOT NULL, state TEXT NOT NULL,
     round INTEGER NOT NULL DEFAULT 0
 ) STRICT'''
-app = App("billing", migrations={"1": TABLES}, edition=2027)
+app = App("billing", migrations={"1": TABLES})
 DAY = timedelta(milliseconds=300)
 
 @app.effect(key=lambda invoice, round, cents: f"{invoice}/{round}", at_once=8)

@@ -29,7 +29,7 @@ CREATE TRIGGER booked AFTER UPDATE OF balance ON accounts WHEN new.balance <> ol
 BEGIN INSERT INTO ledger (name, cents) VALUES (new.name, new.balance - old.balance); END;
 """
 MIGRATIONS = {"1": TABLES + TRIGGER}
-app = App("invoicing", MIGRATIONS, edition=2027)
+app = App("invoicing", MIGRATIONS)
 
 
 @dataclass

@@ -1,6 +1,6 @@
 """A program that goes to each limit of programs with tables, for test_judge_sandbox.py.
 
-docs/write/commands.md and its neighbours have the numbers. It has the edition, which the program of the cases lacks.
+docs/write/commands.md and its neighbours have the numbers.
 """
 
 import contextlib
@@ -18,7 +18,7 @@ KIB, MIB = 1 << 10, 1 << 20
 STEP = 256 * KIB
 SECOND = timedelta(seconds=1)
 COUNT = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < ?)"
-app = App("limits", {"1": "CREATE TABLE notes (id TEXT, text TEXT); CREATE TABLE heap (text TEXT)"}, edition=2027)
+app = App("limits", {"1": "CREATE TABLE notes (id TEXT, text TEXT); CREATE TABLE heap (text TEXT)"})
 
 
 def value(size: int) -> str:
@@ -203,7 +203,7 @@ def effects_after_bad_result(box: Any, n: int, id: str) -> Any:
 
 
 def effects_after_result(box: Any, n: int, id: str) -> Any:
-    """The edition takes only the first two `RESULTS`, although JSON would make the last two equal to the first."""
+    """The package takes only the first two `RESULTS`, although JSON would make the last two equal to the first."""
     box.call(write, "tx.effect(fetch) and None", n, id)
     with contextlib.suppress(Exception):
         box.finish(box.effects[0], RESULTS[n])

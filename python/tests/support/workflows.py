@@ -17,6 +17,8 @@ from outrigger import (
     Transaction,
 )
 
+from .without_edition import WithoutEdition
+
 MIGRATIONS = {"1": "CREATE TABLE done (what TEXT); CREATE TABLE orders (id INTEGER PRIMARY KEY, item TEXT)"}
 DAY = timedelta(days=1)
 
@@ -58,9 +60,9 @@ def check_fraud(effect: Effect, order: int) -> None: ...
 def ask_for_review(effect: Effect, order: int) -> None: ...
 
 
-def version(body: str, more: str = "", decorator: str = "@app.workflow", *, edition: Any = None) -> Any:
+def version(body: str, more: str = "", decorator: str = "@app.workflow") -> Any:
     """Returns the names of a program whose workflow `checkout` has this body."""
-    app = App("shop", MIGRATIONS, times="sqlite", edition=edition)
+    app = App("shop", MIGRATIONS)
     names: dict[str, Any] = {**vars(outrigger), **globals(), "app": app}
     if "def reserve" not in more:
         app.command(reserve)
@@ -84,8 +86,8 @@ class Shop(Sandbox):
         self.do(f"tx.start(checkout, {order}, id='w')")
         return self
 
-    def change(self, body: str, more: str = "", edition: int | None = None) -> None:
-        self.upgrade(version(body, more, edition=edition)["app"])
+    def change(self, body: str, more: str = "") -> None:
+        self.upgrade(version(body, more)["app"])
 
     @property
     def done(self) -> list[str]:
@@ -99,3 +101,7 @@ class Shop(Sandbox):
     def end(self) -> tuple[str, Any] | None:
         found = self.workflow("w")
         return (found.state, found.result) if found else None
+
+
+class ShopWithoutEdition(WithoutEdition, Shop):
+    pass

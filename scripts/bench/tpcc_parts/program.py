@@ -3,7 +3,7 @@
 from outrigger import App
 from tpcc_parts import schema, transactions
 
-app = App("tpcc", migrations={"1": schema.SQLITE}, times="sqlite")
+app = App("tpcc", migrations={"1": schema.SQLITE})
 for command in transactions.COMMANDS:
     app.command(command)
 for query in transactions.QUERIES:

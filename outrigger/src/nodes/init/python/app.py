@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from outrigger import App, Reader, Refused, Transaction
 
-app = App("my-app", migrations="migrations", edition=2027)
+app = App("my-app", migrations="migrations")
 
 
 @dataclass
