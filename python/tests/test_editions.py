@@ -3,8 +3,10 @@
 import contextlib
 import io
 import json
+import subprocess
 import sys
 from datetime import datetime, timezone
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -97,6 +99,14 @@ def test_older_form_of_times_lets_a_kept_version_start_and_stops_a_new_one() -> 
 def test_only_an_entry_that_each_copy_runs_writes_the_older_time(options: dict[str, Any], level: int, text: str) -> None:
     greet(app := billing(**options), edition=2027)
     assert run_bill(app, level=level)[0]["ask"]["values"] == [text]
+
+
+def test_entry_of_release_0_1_12_gets_the_bytes_of_its_package() -> None:
+    program = Path(__file__).parent / "support/older_entries.py"
+    lines = program.with_suffix(".txt").read_text().splitlines(keepends=True)
+    requests = "".join(it[2:] for it in lines if it[0] == ">")
+    answers = "".join(it[2:] for it in lines if it[0] == "<")
+    assert subprocess.check_output([sys.executable, program], input=requests, text=True) == answers
 
 
 @pytest.mark.parametrize(("older", "at"), [

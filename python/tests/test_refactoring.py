@@ -269,6 +269,7 @@ def test_inspect_reports_what_waiting_work_would_lose() -> None:
     version = program(text)
     bill = {"kind": "effect", "name": "bill"}
     assert "is_paid of Charged" in str(inspect(version, **bill, args={"it": PAID}))
+    assert inspect(version, **bill, args={"it": PAID}, without_edition=True) is None
     assert '@named(to="who") above def bill' in str(
         inspect(version, **bill, args={"it": {}, "who": ""})
     )

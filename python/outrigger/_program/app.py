@@ -422,7 +422,7 @@ class App:
         it = None
         try:
             it = self._describe(request.kind, request.name)
-            carrier.read_keywords(it, request.args, True, request.kind != "outcome")
+            carrier.read_keywords(it, request.args, not request.without_edition, request.kind != "outcome")
         except Exception as error:  # noqa: BLE001 (The class of an argument can raise anything.)
             return {"error": short_text(f"{it.name}: {_text_of(error)}" if it else _text_of(error))}
         return {}

@@ -43,7 +43,7 @@ class Request(msgspec.Struct):
     attempt: int = 0
     timeout_ms: int | None = None
     stop_file: str | None = None
-    without_edition: bool = False  # It is a step of a workflow that has begun without the edition.
+    without_edition: bool = False  # It belongs to a workflow that has begun without the edition.
     workflow: Journal | None = None
     proof: Proof | None = None
     level: int = 0
