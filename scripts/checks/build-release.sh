@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds the program `outrigger` of an earlier commit for tests, and prints its path.
+# Builds a program of an earlier commit for tests, and prints its path.
 #
-#   build-release.sh COMMIT
+#   build-release.sh COMMIT [PROGRAM]    PROGRAM is `outrigger`, or another one of the workspace, such as an example
 #
 # Our own crates get no optimisation, and the libraries are those of the present build, as far as they are the same.
 # The program stays in target/releases, so it is built only once.
@@ -9,7 +9,8 @@
 set -euo pipefail
 
 root=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
-name=${1:?usage: build-release.sh COMMIT}
+name=${1:?usage: build-release.sh COMMIT [PROGRAM]}
+program=${2:-outrigger}
 if ! commit=$(git -C "$root" rev-parse --quiet --verify "$name^{commit}" 2>/dev/null); then
   echo "the git history does not have $name" >&2
   exit 77
@@ -21,7 +22,7 @@ mkdir -p "$place"
 # Several tests can ask at the same time.
 exec 9>"$place/lock"
 flock 9
-if [[ ! -x $place/outrigger ]]; then
+if [[ ! -x $place/$program ]]; then
   mkdir -p "$place/build"
   # With their old times, cargo would take the files of another commit with the same version for built.
   git -C "$root" archive "$commit" | tar -x --touch -C "$place/build"
@@ -38,8 +39,8 @@ if [[ ! -x $place/outrigger ]]; then
   cmp -s .cargo/config.toml "$root/.cargo/config.toml" || settings+=(--config profile.dev.package.libsqlite3-sys.codegen-units=19)
   # With the whole workspace, the libraries have the same features as in the tests.
   OUTRIGGER_COMMIT=$commit CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$target \
-    cargo build --locked --workspace --bin outrigger --target-dir target "${settings[@]}" >&2 9>&-
-  mv target/debug/outrigger "$place"
+    cargo build --locked --workspace --bin "$program" --target-dir target "${settings[@]}" >&2 9>&-
+  mv "target/debug/$program" "$place"
   rm -rf "$place/build"
 fi
-echo "$place/outrigger"
+echo "$place/$program"

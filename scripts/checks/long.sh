@@ -46,7 +46,10 @@ long_known_bugs() {
 # --- Earlier releases -----------------------------------------------------------------------------
 
 long_old_data() {
-  ALL_RELEASES=1 tests releases:: && counted "$(find outrigger/tests/releases -name '*.tar*' | wc -l) sets"
+  # The sets of an `--executable` need the examples in Rust.
+  linted build --bins || return 1
+  ALL_RELEASES=1 tests releases:: && ALL_RELEASES=1 python_tests python/tests/test_old_data.py &&
+    counted "$(find outrigger/tests/releases -name '*.tar*' | wc -l) sets"
 }
 
 long_releases() {

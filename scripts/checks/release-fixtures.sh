@@ -1,18 +1,17 @@
 #!/usr/bin/env bash
 # Records the data of a release, which the tests open with every later version.
 #
-#   release-fixtures.sh COMMIT [BIN_DIR]
+#   release-fixtures.sh COMMIT
 #
-# BIN_DIR has the program `outrigger` of COMMIT. Without it, the script builds that program.
-# The script writes a plain set and a rich set, but never replaces one that exists.
-# outrigger/tests/releases/README.md describes both, and says when to record them.
-# Needs jq, GNU tar, libfaketime, weed, and the python3 of target/python.
+# The script builds the programs of COMMIT, and writes its plain set, its rich set and its sets with programs.
+# It never replaces a set that exists. outrigger/tests/releases/README.md describes them, and says when to record them.
+# Needs Linux, jq, GNU tar, xz, libfaketime, weed, Node.js, and the python3 of target/python.
 set -euo pipefail
 
 root=$(cd "$(dirname "$(realpath "$0")")/../.." && pwd)
-commit=$(git -C "$root" rev-parse --short=8 "${1:?usage: release-fixtures.sh COMMIT [BIN_DIR]}")
+commit=$(git -C "$root" rev-parse --short=8 "${1:?usage: release-fixtures.sh COMMIT}")
 level=$(git -C "$root" show "$commit:protocol/src/level.rs" | sed -n 's/^pub const KNOWN: Level = \(.*\);$/\1/p')
-if [[ -n ${2:-} ]]; then program=$(realpath -e "$2/outrigger"); else program=$("$root/scripts/checks/build-release.sh" "$commit"); fi
+program=$("$root/scripts/checks/build-release.sh" "$commit")
 releases=$root/outrigger/tests/releases
 work=$(mktemp -d)
 out=$work/$commit
@@ -98,3 +97,4 @@ ln -s "$program" "$BIN/outrigger"
 ln -s "$program" "$BIN/raft-client"
 record plain "$releases/$commit.tar"
 record rich "$releases/level-$level-$commit.tar.gz"
+"$root/scripts/checks/record-sets.py" "$commit"

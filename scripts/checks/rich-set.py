@@ -29,7 +29,7 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
-PROGRAM = ROOT / "outrigger/tests/releases/orders.py"
+PROGRAM = ROOT / "outrigger/tests/releases/programs/orders.py"
 # The first level with each feature.
 TABLES, LARGER_VALUES, CALLERS, HISTORY_LIMIT, MONITORS, WORKFLOWS = 4, 5, 6, 7, 8, 12
 BRAKES = BUCKETS = 13

@@ -26,7 +26,7 @@ const OLDEST: &str = "9e7614db";
 /// Release 0.1.0.
 const FIRST_STABLE: &str = "cc7d8ecf";
 /// The last release whose data is recorded.
-const NEWEST: &str = "a4231c1b";
+const NEWEST: &str = "11a38790";
 const ALL_FIELDS: &[&str] = &["key", "value", "index"];
 
 /// Returns the names of the archives that have this extension, without it.
