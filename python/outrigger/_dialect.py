@@ -168,7 +168,7 @@ class Dialect(SQLiteDialect):
         return [], {}
 
     def connect(self, *args: Any, **options: Any) -> Any:
-        sandbox = Sandbox(App("test", {}, times="sqlite"))
+        sandbox = Sandbox(App("test", {}))
         connection = sandbox.connect()
         connection._end = sandbox.close
         return connection
