@@ -123,7 +123,7 @@ def wrong_words(page: Path) -> Iterator[str]:
 
 
 def named_pages() -> Iterator[str]:
-    """Messages and comments name pages, too. Programs of earlier releases stay as they were."""
+    """Messages and comments name pages, too."""
     search = [
         "git",
         "grep",
@@ -131,7 +131,6 @@ def named_pages() -> Iterator[str]:
         r"docs/[a-z/-]+\.md(#[a-z0-9-]+)?",
         "--",
         ":!*.md",
-        ":!proof/tests/api",
     ]
     for line in subprocess.run(
         search, cwd=ROOT, capture_output=True, text=True, check=False

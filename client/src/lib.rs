@@ -46,8 +46,6 @@ mod connections;
 mod endpoint_selector;
 mod endpoints;
 mod error;
-#[cfg_attr(not(clippy), doc(hidden))]
-pub mod internal;
 mod kv;
 mod link;
 mod operation;

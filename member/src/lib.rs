@@ -44,7 +44,4 @@ pub mod swim;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod view;
 
-/// The name of [`encryption`] in earlier releases.
-#[cfg_attr(not(clippy), doc(hidden))]
-pub use encryption as key;
 pub use process::main;

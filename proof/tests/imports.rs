@@ -14,7 +14,7 @@ const LAYERS: [(&str, &str); 9] = [
     (
         "raft",
         "consensus sorted_queue wal command session shown snapshots membership backoff chores fatal intake activity decisions \
-         counters reports control checks pipeline peer archive api offline settings process internal lib main released",
+         counters reports control checks pipeline peer archive api offline settings process lib main",
     ),
     (
         "member",
@@ -24,14 +24,14 @@ const LAYERS: [(&str, &str); 9] = [
     (
         "client",
         "backoff endpoint_selector error options quarantine session link retry_rules connections \
-         retry renewal client operation kv changes recent endpoints bench lib command internal main",
+         retry renewal client operation kv changes recent endpoints bench lib command main",
     ),
     (
         "state-machine",
         "checksum crash_point executable files mutex replaced machine runs_once attachment any_machine mishaps host \
          worker kv register server settings tables versions program with_tables own_state \
-         any_program bindings repair daemon_error directory_lock trials daemon process \
-         test_support internal lib main",
+         any_program repair daemon_error directory_lock trials daemon process \
+         test_support lib main",
     ),
     ("checked-pages", "page wal pages savepoints vfs lib"),
     (
@@ -103,8 +103,6 @@ fn read(directory: &Path, root: &Path, imports: &mut Imports) {
             let module = Path::new(module.trim_end_matches("/mod"));
             let text = fs::read_to_string(&file).expect("it is text");
             let lines = text.lines().take_while(|line| !line.ends_with("mod tests {"));
-            // That keeps a released path, and lets no code depend on it.
-            let lines = lines.filter(|line| !line.starts_with("pub use crate::released::"));
             let code: Vec<_> = lines.filter_map(|line| line.split("//").next()).collect();
             let paths = paths_in(&code.join("\n"));
             let named = paths.iter().filter_map(|it| module_of(it, module, root));

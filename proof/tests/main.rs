@@ -3,7 +3,6 @@
 //! `cargo test --workspace --test proof messages::` runs one module.
 #![cfg(test)]
 
-mod api;
 mod history;
 mod imports;
 mod messages;

@@ -50,10 +50,8 @@ const OWN_LIMITS: [(&str, &str, Size); 13] = [
 /// Connections. A function that borrows one sends requests through it, as it would write to a file, and adds no job to it.
 const HANDLES: [&str; 2] = ["Sql", "Client"];
 
-/// Lines with an error that is only text. Most are released signatures.
+/// Lines with an error that is only text.
 const MAX_ERRORS_AS_TEXT: usize = 83;
-/// Items and modules with `doc(hidden)`. They are released like all public items, although no user needs them.
-const MAX_HIDDEN_ITEMS: usize = 172;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Size {
@@ -258,7 +256,7 @@ fn metrics_hold_no_channel_and_no_shared_state() {
     let text = &sources("src")[Path::new("raft/src/counters.rs")];
     let (_, fields) = text.split_once("pub struct Metrics {").expect("the type is there");
     let fields = fields.lines().take_while(|line| *line != "}");
-    // The public fields are released.
+    // Some public fields still hold shared state.
     for line in fields
         .filter(|line| !line.starts_with("    pub ") && line.contains(": ") && !line.contains("//"))
     {
@@ -286,21 +284,6 @@ fn errors_as_text_do_not_spread() {
         lines <= MAX_ERRORS_AS_TEXT,
         "{lines} lines have an error that is only text, and the limit is {MAX_ERRORS_AS_TEXT}. Give the \
          error a type, so that no caller has to decide by a sentence."
-    );
-}
-
-#[test]
-fn nothing_more_hides_in_released_modules() {
-    let hidden_in = |text: &String| {
-        let items = text.split("doc(hidden)").skip(1).filter_map(|rest| rest.lines().nth(1));
-        items.filter(|item| !item.starts_with("pub mod internal")).count()
-    };
-    let items: usize = sources("src").values().map(hidden_in).sum();
-    assert!(
-        items <= MAX_HIDDEN_ITEMS,
-        "{items} items have doc(hidden), and the limit is {MAX_HIDDEN_ITEMS}. A hidden item is released \
-         for ever, like any public one. Make it private. If another crate of ours needs it, put it into \
-         the module `internal` of its crate: see docs/own-state/rust.md."
     );
 }
 

@@ -26,7 +26,7 @@ use protocol::level::Level;
 use protocol::machine::agenda::Event;
 use protocol::machine::versions::Version;
 
-pub(crate) use self::result_entry::{Joiner, ResultPart};
+pub use self::result_entry::{Joiner, ResultPart};
 pub(crate) use self::result_mark::{MAX_MARKED_ENTRIES, ResultMark};
 pub(crate) use self::tagged::{MARKS_LEVEL, Tagged};
 use crate::consensus::Index;
@@ -248,12 +248,12 @@ impl Command {
     }
 
     /// Returns the body of a [`Kind::Switch`] that takes back the version `bad`. It needs level 13.
-    pub(crate) fn rollback_body(bad: Version, target: Version) -> Bytes {
+    pub fn rollback_body(bad: Version, target: Version) -> Bytes {
         [target.0, 0, bad.0].map(u64::to_be_bytes).concat().into()
     }
 
     /// Returns the version that a [`Kind::Switch`] takes back, if it is a rollback.
-    pub(crate) fn rolled_back(&self) -> Option<Version> {
+    pub fn rolled_back(&self) -> Option<Version> {
         Some(Version(self.body.get(2 * size_of::<u64>()..)?.try_get_u64().ok()?))
     }
 

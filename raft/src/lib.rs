@@ -39,14 +39,12 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `released` | what only programs need that were written against earlier releases |
-//! | `internal` | what the simulator needs |
 //! | [`process`] | start, tasks, exit codes |
 //! | [`settings`] | flags, environment variables and configuration file |
 //! | [`offline`] | `raft log` and `raft snapshot` |
-//! | `api` | the raft port, the HTTP port and the etcd port; below them the calls of clients, of the store and of operators |
+//! | [`api`] | the raft port, the HTTP port and the etcd port; below them the calls of clients, of the store and of operators |
 //! | [`archive`] | backups and entries in a directory; the restore to a moment |
-//! | `peer` | connections to other nodes and to `member` |
+//! | [`peer`] | connections to other nodes and to `member` |
 //! | [`pipeline`] | the two stages of every command, the link to the state machine |
 //! | `checks` | whether the copy of this node is right: results, checksums, the entry that breaks the program |
 //! | `control` | what watches the cluster and decides: level, upgrades, timers, quota and more |
@@ -64,8 +62,9 @@
 //! [`process::run`] connects all parts.
 
 mod activity;
-mod api;
-#[doc(hidden)]
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod api;
+#[cfg_attr(not(clippy), doc(hidden))]
 pub mod archive;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod backoff;
@@ -82,10 +81,11 @@ mod decisions;
 pub mod fatal;
 mod intake;
 #[cfg_attr(not(clippy), doc(hidden))]
-pub mod internal;
+pub mod membership;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod offline;
-mod peer;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod peer;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod pipeline;
 #[cfg_attr(not(clippy), doc(hidden))]
@@ -93,62 +93,16 @@ pub mod process;
 #[cfg(test)]
 #[path = "../../proof/tests/messages/recorded.rs"]
 mod recorded;
-mod released;
 mod reports;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod session;
 pub mod settings;
 mod shown;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod snapshots;
 mod sorted_queue;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod wal;
-
-// These three are declared here, because released programs use their paths for other modules.
-
-/// The public parts of `api` and `peer`.
-#[cfg_attr(not(clippy), doc(hidden))]
-pub mod network {
-    pub use crate::api::{client_access, connection_limits, http, inbound, rpc as server};
-    pub use crate::peer::{
-        forward, gossip_link, leaving, peer_contract, peer_search, peers, snapshot_transfer,
-    };
-    #[doc(hidden)]
-    pub use crate::{backoff, pipeline::backlog};
-}
-
-/// Who this node is, and who belongs to the cluster. The configuration in the log decides that.
-#[cfg_attr(not(clippy), doc(hidden))]
-pub mod membership {
-    pub mod autopilot;
-    pub(crate) mod expiries;
-    pub(crate) mod gate;
-    pub mod identity;
-    mod names;
-    pub mod node;
-    pub mod peer_list;
-    pub mod start_over;
-    pub mod starts;
-
-    #[doc(hidden)]
-    pub use crate::{
-        peer::{gossip_link, leaving, peer_search},
-        process::{joining, other_cluster},
-    };
-}
-
-/// The files that replace the beginning of the log.
-#[cfg_attr(not(clippy), doc(hidden))]
-pub mod snapshots {
-    pub mod continuity;
-    pub mod rate_limiter;
-    pub mod storage;
-
-    #[doc(hidden)]
-    pub use crate::{
-        peer::snapshot_transfer as transfer,
-        pipeline::{local_snapshots as local, snapshot_capture as capture},
-    };
-}
 
 use std::time::{Duration, Instant};
 

@@ -81,22 +81,3 @@ fn durable_files_are_not_written_with_tokio() {
     });
     assert!(files > 60, "only {files} files checked");
 }
-
-/// An import would show in the test of layers, but a method needs none.
-#[test]
-fn product_does_not_call_what_exists_for_released_programs() {
-    let old = [
-        ".next_call(",
-        ".digest_commits(",
-        ".digest_commits_in_bulk(",
-        "machine_link::run(",
-        "pipeline.run(",
-    ];
-    let files = each_line(source(), &|line, place| {
-        assert!(
-            place.contains("/released/") || !old.iter().any(|it| line.contains(it)),
-            "{place}: {line}"
-        );
-    });
-    assert!(files > 60, "only {files} files checked");
-}

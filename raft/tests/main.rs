@@ -48,7 +48,6 @@ mod pipeline {
     mod machine;
     mod own_entries;
     mod quarantine;
-    mod released;
     mod results;
     mod room;
     mod sentences;

@@ -12,11 +12,10 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use protocol::machine::entries::Entry;
+use state_machine::Program;
 use state_machine::attachment::Attachment;
-use state_machine::bindings::process::CommandLine;
-use state_machine::bindings::program::{Launcher, Program};
-use state_machine::bindings::socket::{SOCKET_VARIABLE, SocketLauncher};
 use state_machine::machine::Machine;
+use state_machine::program::{CommandLine, Launcher, SOCKET_VARIABLE, SocketLauncher};
 
 #[path = "../examples/counter.rs"]
 #[allow(unreachable_pub, reason = "it is a program of its own")]

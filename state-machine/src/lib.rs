@@ -23,54 +23,53 @@
 //! | `with_tables` | a program and its tables as a `Machine` |
 //! | `own_state` | a program that owns its state as a `Machine`, and the code of [`state`]; it gets only repairs |
 //! | `any_program` | chooses between these two when the program has answered `hello` |
-//! | [`bindings`] | the public paths of `program` and `own_state` |
 //! | `trials` | offers new versions, and runs them beside the present one |
 //! | [`worker`], [`server`], [`daemon`], [`settings`], `process` | the process |
 //! | `any_machine`, `daemon_error`, `directory_lock` | its one type for all state machines, its errors, and its lock |
-//! | `internal` | what the simulator needs |
 //!
 //! The contract with raft is in [`protocol::machine`].
 //!
 //! To write your own state machine in Rust, begin with [`state`]. If it has files of its own,
 //! implement [`machine::Machine`], as [`register`] does, and pass it to [`open_and_serve`].
 
-mod any_machine;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod any_machine;
 mod any_program;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod attachment;
-#[cfg_attr(not(clippy), doc(hidden))]
-pub mod bindings;
 mod checksum;
 mod crash_point;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod daemon;
 mod daemon_error;
 mod directory_lock;
-mod executable;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod executable;
 mod files;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod host;
-#[cfg_attr(not(clippy), doc(hidden))]
-pub mod internal;
 pub mod kv;
 pub mod machine;
 mod mishaps;
 mod mutex;
 mod own_state;
 mod process;
-mod program;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod program;
 #[cfg(test)]
 #[path = "../../proof/tests/messages/recorded.rs"]
 mod recorded;
 pub mod register;
 mod repair;
 mod replaced;
-mod runs_once;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod runs_once;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod server;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod settings;
-mod tables;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod tables;
 #[cfg(test)]
 mod test_support;
 mod trials;
@@ -79,6 +78,8 @@ mod with_tables;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod worker;
 
+#[cfg_attr(not(clippy), doc(hidden))]
+pub use own_state::Program;
 #[doc(inline)]
 pub use own_state::state;
 pub use process::{main, open_and_serve, serve};

@@ -25,7 +25,7 @@ mod own_tables;
 mod program;
 mod quoting;
 mod read;
-pub(crate) mod results;
+mod results;
 mod rotation;
 mod rows;
 mod run;
@@ -53,28 +53,21 @@ pub use keeper::upload::upload;
 #[doc(hidden)]
 pub use log::ReadArchive;
 use output::Format;
-use results::ReadResults;
+pub use results::{Each, LogSource, ReadResults};
 
 /// Runs the command with these arguments. The first one is the name of the program.
 // The calling crate compiles this, and every `async fn` of the commands with it. For `cargo install`,
 // that crate is not optimised, which is much quicker to build.
 #[inline]
 pub fn main(arguments: &[OsString]) -> ExitCode {
-    main_with(arguments, |_, _, _| {
-        anyhow::bail!("raft-client reads no archives. Use `outrigger log`")
-    })
-}
-
-/// Like [`main`], in a program that can read archives.
-#[doc(hidden)]
-#[inline]
-pub fn main_with(arguments: &[OsString], read_archive: ReadArchive) -> ExitCode {
-    run_with(arguments, read_archive, None)
+    let read_archive: ReadArchive =
+        |_, _, _| anyhow::bail!("raft-client reads no archives. Use `outrigger log`");
+    main_with(arguments, read_archive, None)
 }
 
 /// Like [`main`], in a program that can read archives, and maybe the results in a log.
 #[inline]
-pub(crate) fn run_with(
+pub fn main_with(
     arguments: &[OsString],
     read_archive: ReadArchive,
     read_results: Option<ReadResults>,
@@ -117,8 +110,8 @@ pub(crate) fn run_with(
     run::run(cli, finish)
 }
 
-/// See [`internal::can_leave_default_node`](crate::internal::can_leave_default_node).
-pub(crate) fn can_leave_default_node(arguments: &[OsString]) -> bool {
+/// Whether the command goes to the default endpoint, and any other node of that cluster could answer it.
+pub fn can_leave_default_node(arguments: &[OsString]) -> bool {
     let Ok(cli::Cli { common, verb }) = arguments::parse(arguments) else { return false };
     verb.suits_any_node() && Sources::new(common.endpoints, common.endpoints_file).are_unset()
 }

@@ -11,9 +11,8 @@ use protocol::client::log::{Line, Moment};
 use protocol::internal::later_effects::{FILE, LaterEffect, State, summary};
 use protocol::internal::orders::Run;
 use protocol::machine::agenda::Position;
-use raft::archive::{Archive, Restored};
-use raft::internal::{WithResults, outcomes_after};
-use state_machine::internal::{Logged, PlannedEffect};
+use raft::archive::{Archive, Restored, WithResults, outcomes_after};
+use state_machine::tables::{Logged, PlannedEffect};
 
 use crate::os::output::eprint_line;
 

@@ -12,7 +12,6 @@ use protocol::client::log::Moment;
 use protocol::internal::lineage::Succession;
 use protocol::internal::this_user;
 use protocol::wall_clock_ms;
-use raft::internal::backups_in;
 use serde::{Deserialize, Serialize};
 
 use super::places;
@@ -229,8 +228,8 @@ pub(crate) fn write_note(prefix: &Bucket, cluster: &str, user: &str) -> Result<(
 
     let folder = prefix.within(cluster)?;
     let files = places::catalogue_of(&folder)?;
-    let backups = backups_in(&files);
-    let written = match files.entries().chain(&backups).max_by_key(|name| name.point().index) {
+    let written = match files.entries().chain(files.backups()).max_by_key(|name| name.point().index)
+    {
         Some(newest) => folder.put_like(&newest.to_string(), NOTE, &json),
         None => folder.put(NOTE, &json[..], json.len() as u64),
     };

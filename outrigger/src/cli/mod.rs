@@ -21,12 +21,11 @@ use crate::data::export::{self, Export};
 use crate::data::past::{self, AsOf, BringBack, Unpack};
 use crate::data::{self, ImportRows, Purge};
 use crate::deploy::{self, Deploy};
-use crate::nodes::cluster;
-use crate::nodes::dev;
 use crate::nodes::dev_arguments::Dev;
 use crate::nodes::init::{self, Init};
 use crate::nodes::node::{self, Node};
 use crate::nodes::provision::{self, NewKey};
+use crate::nodes::{cluster, dev};
 use crate::os::error::{CommandError, usage};
 use crate::os::output::eprint_line;
 use crate::os::variables;
@@ -218,9 +217,11 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
     if is_option || is_client_command(verb) {
         variables::warn_of_misspelt(definition);
         return match with_cluster(arguments) {
-            Ok(arguments) => {
-                raft_client::internal::main(&arguments, past::read_archive, past::read_results)
-            }
+            Ok(arguments) => raft_client::command::main_with(
+                &arguments,
+                past::read_archive,
+                Some(past::read_results),
+            ),
             Err(error) => {
                 fail(&error.into());
                 ExitCode::from(NO_LEADER)

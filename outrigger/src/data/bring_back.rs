@@ -9,7 +9,7 @@ use clap::Args;
 use protocol::client::log::Moment;
 use protocol::internal::edits::{Keys, Merge, Part, Taken, Tally};
 use protocol::machine::failure::one_line;
-use state_machine::internal::{ReturningRows, RowRequest};
+use state_machine::tables::sources::{ReturningRows, RowRequest};
 
 use super::editor::{Editor, select};
 use crate::backups::save::SourceArgs;

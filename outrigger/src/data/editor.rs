@@ -13,7 +13,7 @@ use protocol::wire::MAX_DEADLINE;
 use raft_client::{Client, Error, Refusal};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use state_machine::internal::{Sink, SourceError};
+use state_machine::tables::sources::{Sink, SourceError};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};

@@ -18,7 +18,7 @@ use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
 use raft::archive::Archive;
 use raft::snapshots::storage::SnapshotReader;
 use raft::wal::RealDisk;
-use state_machine::internal::{ExportError, export};
+use state_machine::tables::{ExportError, export};
 
 use crate::backups::places;
 use crate::backups::save::{Output, SourceArgs, is_standard_output, newest_snapshot_in};

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, anyhow};
 use clap::Args;
-use state_machine::internal::{Choices, Files, ImportTrial};
+use state_machine::tables::sources::{Choices, Files, ImportTrial};
 
 use super::editor::{Editor, Progress, select};
 use crate::backups::save::SourceArgs;

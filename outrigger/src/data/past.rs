@@ -15,11 +15,10 @@ use protocol::client::log::{Line, Moment};
 use protocol::etcd::messages::RangeRequest;
 use protocol::internal::orders::Run;
 use protocol::machine::{CommandResult, KV_TYPE};
-use raft::archive::Link;
-use raft::internal::WithResults;
-use raft_client::internal::{Each, LogSource};
+use raft::archive::{Link, WithResults};
+use raft_client::command::{Each, LogSource};
 use raft_client::{CasResult, Client, KeyValue, Range};
-use state_machine::internal::describe_writes;
+use state_machine::tables::describe_writes;
 use tokio::task::JoinSet;
 
 use crate::backups::places::{find_archive, open_archive};

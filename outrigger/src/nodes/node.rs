@@ -19,8 +19,8 @@ use clap::Args;
 use protocol::keys;
 use protocol::settings::{Common, log};
 use raft::archive::Archive;
-use raft::internal::ARCHIVER_VARIABLE;
 use raft::membership::identity;
+use raft::process::{ARCHIVER_VARIABLE, MAX_FIRST_INDEX};
 use serde::Serialize;
 
 use self::archive::ArchiveArgs;
@@ -36,7 +36,6 @@ use crate::supervisor::control::{self, ControlError};
 use crate::supervisor::{
     self, Bootstrap, NodeProvider, NodeSettings, Programs, check_load, first_index_variable, lock,
 };
-use raft::process::MAX_FIRST_INDEX;
 
 const DEFAULT_PORT_BASE: u16 = 6000;
 

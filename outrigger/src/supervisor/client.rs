@@ -8,8 +8,7 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use protocol::settings::environment;
 use protocol::token::Token;
-use raft_client::command::matches;
-use raft_client::internal::can_leave_default_node;
+use raft_client::command::{can_leave_default_node, matches};
 use raft_client::{DEFAULT_ENDPOINT, KeyFile};
 
 use crate::os::output::eprint_line;

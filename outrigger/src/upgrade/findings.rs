@@ -14,7 +14,7 @@ use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::inspection::Unfit;
 use protocol::machine::tables::{Invocation, Refusal, UNKNOWN_NAME};
-use state_machine::internal::Logged;
+use state_machine::tables::Logged;
 
 use super::comparison::{Comparison, Failure};
 use super::deeds::OtherDeeds;

@@ -7,7 +7,7 @@ use protocol::machine::tables::SQL_QUERY;
 use protocol::machine::versions::Version;
 use raft_client::{Client, Error};
 use serde_json::json;
-use state_machine::internal::note_trial;
+use state_machine::tables::note_trial;
 
 use super::comparison;
 use super::nodes::Change;

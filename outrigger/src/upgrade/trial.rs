@@ -29,8 +29,8 @@ use protocol::machine::{
 use protocol::wire::{Connection, Endpoint, MAX_DEADLINE};
 use raft::consensus::LogId;
 use raft::snapshots::storage::SnapshotReader;
-use state_machine::internal::share_base;
 use state_machine::machine::Callers;
+use state_machine::tables::share_base;
 use tarpc::client::RpcError;
 
 use super::nodes::{self, ANSWER_LIMIT, Node, within};

@@ -17,8 +17,8 @@ use protocol::machine::entries::Entry;
 use protocol::machine::inspection::Unfit;
 use protocol::machine::timers::{MAX_LISTED, Selection};
 use raft::consensus::LogId;
-use state_machine::internal::Logged;
 use state_machine::machine::Callers;
+use state_machine::tables::Logged;
 
 use super::differences::{Answer, are_equal, kind_of, one_line, side_by_side};
 use super::history::History;

@@ -8,7 +8,7 @@ use protocol::client;
 use protocol::settings::Program;
 use protocol::wire::ConnectError;
 use protocol::wire::{Endpoint, Hello, HelloError, HelloRefusal, MAX_FRAME_BYTES, Service};
-use raft::network::peer_contract as contract;
+use raft::peer::peer_contract as contract;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 

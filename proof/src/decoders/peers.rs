@@ -7,7 +7,7 @@ use raft::consensus::{
     NodeId, Payload, Proposal, ProposalId, SnapshotMeta, SnapshotResponse, Term, Token,
     VoteRequest, VoteResponse,
 };
-use raft::network::peer_contract::{
+use raft::peer::peer_contract::{
     AppendEntries, AppendReply, Ballot, BallotReply, InstallReply, InstallSnapshot,
     PeerServiceRequest as Request, PeerServiceResponse as Response,
 };

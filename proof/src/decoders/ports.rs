@@ -8,18 +8,19 @@ use bytes::Bytes;
 use protocol::client::{Answer, ClientServiceRequest, Outcome, batch};
 use protocol::keys::{ClusterKeys, KeyFile};
 use protocol::wire::{Hello, Listener, Service};
+use raft::api::connection_limits::ConnectionLimits;
+use raft::api::handles::{Handles, MAX_SESSION_OPENINGS, Shared};
+use raft::api::http::{self, Connections};
+use raft::api::rpc;
 use raft::consensus::{
     Config, Index, LogId, Membership, NodeId, Raft, Restored, RoleName, Status, Term,
 };
 use raft::membership::identity::DataDir;
 use raft::membership::node::Node;
-use raft::network::connection_limits::ConnectionLimits;
-use raft::network::gossip_link::GossipView;
-use raft::network::http::{self, Connections};
-use raft::network::peer_contract::PeerServiceRequest;
-use raft::network::peer_search::Introductions;
-use raft::network::server::{self, MAX_SESSION_OPENINGS, Shared};
-use raft::network::snapshot_transfer::Receiver;
+use raft::peer::gossip_link::GossipView;
+use raft::peer::peer_contract::PeerServiceRequest;
+use raft::peer::peer_search::Introductions;
+use raft::peer::snapshot_transfer::Receiver;
 use raft::pipeline::digest_commits::CommitsStatus;
 use raft::pipeline::digest_entries::{Condition, EntriesEvent, Greeted};
 use raft::pipeline::local_snapshots::LocalSnapshots;
@@ -75,8 +76,9 @@ impl Ports {
             let listeners =
                 (Listener::unix(&raft).await.unwrap(), Listener::unix(&http).await.unwrap());
             let connections = Connections::new(stop.subscribe());
-            tokio::spawn(server::run(listeners.0, shared.clone(), room));
-            tokio::spawn(http::run(listeners.1, shared, room.http, connections));
+            let handles = Handles::without_pipeline(shared);
+            tokio::spawn(rpc::run(listeners.0, Arc::clone(&handles), room));
+            tokio::spawn(http::run(listeners.1, handles, room.http, connections));
         });
         Self { runtime, node, raft, http, _stop: stop, _dir: dir }
     }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
 use raft::command::Kind;
 use raft::consensus::{Index, NodeId};
-use raft::network::peer_contract::LeaveAnswer;
+use raft::peer::peer_contract::LeaveAnswer;
 use raft::pipeline::backlog::Backlog;
 use raft::pipeline::digest_entries::{EntriesEvent, Mark, Submission};
 use raft::pipeline::{QueryOutcome, StageError, SubmitOutcome};

@@ -7,13 +7,11 @@ use protocol::internal::orders::{Answer, Order};
 use protocol::machine::{Applied, Attach, Restoring, SnapshotChunk, SnapshotInfo};
 use raft::command::Kind;
 use raft::consensus::{Envelope, NodeId, SnapshotMeta, Term};
-use raft::internal::Detail;
-use raft::network::peer_contract::{
+use raft::peer::peer_contract::{
     InstallReply, LeaveAnswer, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
-use raft::pipeline::digest_commits::{MachineCall, MachineEvent};
-use raft::pipeline::digest_entries::ExtraEvent;
-use raft::pipeline::digest_entries::{EntriesEvent, Greeting};
+use raft::pipeline::digest_commits::{Detail, MachineCall, MachineEvent};
+use raft::pipeline::digest_entries::{EntriesEvent, ExtraEvent, Greeting};
 
 use super::features::Feature;
 use super::queue::Time;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use member::swim::Output;
 use member::view::view_of;
 use protocol::member::Tags;
-use raft::network::gossip_link::{ROLE, gossip_members};
+use raft::peer::gossip_link::{ROLE, gossip_members};
 use raft::pipeline::digest_entries::EntriesEvent;
 use rand::RngExt;
 

@@ -10,8 +10,7 @@ use protocol::machine::{
     ReadSnapshot,
 };
 use raft::consensus::{Index, LogId, Term};
-use raft::internal::{self, Detail};
-use raft::pipeline::digest_commits::{MachineCall, MachineEvent, MachineTask};
+use raft::pipeline::digest_commits::{self, Detail, MachineCall, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::ExtraEvent;
 use raft::pipeline::machine_link::SnapshotPieces;
 use rand::RngExt;
@@ -156,7 +155,7 @@ impl World {
         match event {
             LinkEvent::Attached(attachment, description, event) if attachment == current => {
                 raft.link.is_up = true;
-                self.tell_commits(slot, internal::LinkEvent::Released(event, description));
+                self.tell_commits(slot, digest_commits::LinkEvent::Machine(event, description));
             }
             LinkEvent::Event(attachment, event) if attachment == current => {
                 self.tell_commits(slot, event);
@@ -168,7 +167,7 @@ impl World {
                 self.on_applied(slot, applied, traces);
             }
             LinkEvent::Answer(attachment, answer) if attachment == current && raft.link.is_up => {
-                self.tell_commits(slot, internal::LinkEvent::Answer(answer));
+                self.tell_commits(slot, digest_commits::LinkEvent::Answer(answer));
             }
             LinkEvent::Down(attachment, reason) if attachment == current => {
                 let pause = self.rng.random_range(20 * MS..500 * MS);
@@ -202,7 +201,7 @@ impl World {
                 raft.link.batches.pop_front_if(|(_, answer)| answer.is_some())
         {
             let event = MachineEvent::Applied { results };
-            self.tell_commits(slot, internal::LinkEvent::Released(event, traces));
+            self.tell_commits(slot, digest_commits::LinkEvent::Machine(event, traces));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use raft::consensus::{AppendRequest, Envelope, Index, Message, NodeId};
 use raft::membership::starts::Proof;
-use raft::network::peer_contract::{AppendEntries, InstallReply};
+use raft::peer::peer_contract::{AppendEntries, InstallReply};
 use raft::pipeline::digest_entries::{EntriesEvent, Greeted, Greeting, Heard, Turn};
 use raft::pipeline::entries;
 use rand::RngExt;

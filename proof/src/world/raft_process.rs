@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use raft::consensus::{Envelope, Membership, NodeId, Token};
 use raft::counters::{Metrics, ResultNews};
-use raft::internal::LinkEvent;
-use raft::pipeline::digest_commits::CommitsEvent;
+use raft::fatal::FatalError;
+use raft::pipeline::digest_commits::{CommitsEvent, LinkEvent};
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use raft::pipeline::leadership_transfer::TransferOutcome;
 use raft::pipeline::local_snapshots::LocalSnapshots;
-use raft::process::tasks::{FatalError, Synced};
+use raft::process::tasks::Synced;
 use raft::snapshots::storage::Store;
 use raft::wal::{Request, Worker};
 use tokio::sync::{mpsc, oneshot, watch};

@@ -2,7 +2,7 @@
 //! older one.
 
 use raft::consensus::{Envelope, Message, NodeId, Term, Token, check_snapshot};
-use raft::network::peer_contract::{SnapshotOffer, SnapshotPiece, SnapshotRefusal};
+use raft::peer::peer_contract::{SnapshotOffer, SnapshotPiece, SnapshotRefusal};
 use raft::pipeline::digest_entries::EntriesEvent;
 use raft::session::SessionTable;
 use raft::snapshots::storage::{IncomingSnapshot, SnapshotId, StoredSnapshot};

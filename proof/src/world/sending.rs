@@ -2,7 +2,7 @@
 //! interrupted transfers.
 
 use raft::consensus::{Envelope, Message, NodeId, SnapshotMeta, Term, Token};
-use raft::network::peer_contract::{SnapshotOffer, SnapshotPiece, SnapshotRefusal};
+use raft::peer::peer_contract::{SnapshotOffer, SnapshotPiece, SnapshotRefusal};
 use raft::pipeline::digest_entries::EntriesEvent;
 use raft::snapshots::storage::{SnapshotReader, StoredSnapshot};
 use rand::RngExt;

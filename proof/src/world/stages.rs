@@ -1,8 +1,7 @@
 //! Runs the two stages and carries out their actions, like the real task around them.
 
 use raft::consensus::{Event as CoreEvent, Message, RoleName};
-use raft::internal::{self, LinkCall};
-use raft::pipeline::digest_commits::CommitsEvent;
+use raft::pipeline::digest_commits::{CommitsEvent, LinkCall, LinkEvent};
 use raft::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent};
 use raft::process::tasks::token;
 use raft::wal::{Question, Request};
@@ -42,7 +41,7 @@ impl World {
     }
 
     /// Queues an event of the link for the second stage.
-    pub fn tell_commits(&mut self, slot: usize, event: impl Into<internal::LinkEvent>) {
+    pub fn tell_commits(&mut self, slot: usize, event: impl Into<LinkEvent>) {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         raft.told.push(event.into());
         self.schedule_pipeline(slot);
@@ -62,12 +61,13 @@ impl World {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         raft.is_scheduled = false;
         let mut events = std::mem::take(&mut raft.inbox);
-        let arrived = (std::mem::take(&mut raft.told), std::mem::take(&mut raft.commits_inbox));
+        let mut told = std::mem::take(&mut raft.told);
+        let mut commits_events = std::mem::take(&mut raft.commits_inbox);
         self.run_first_stage(slot, &mut events);
         let mut calls = Vec::new();
         self.run_stage(slot, |stage| {
-            let actions;
-            (actions, calls) = internal::digest_commits(stage, arrived, true);
+            let actions = stage.run_second_stage(&mut told, &mut commits_events, true);
+            calls.extend(std::iter::from_fn(|| stage.next_link_call()));
             actions
         });
         for call in calls {

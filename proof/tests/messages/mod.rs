@@ -22,7 +22,7 @@ use protocol::member::{MemberServiceRequest, MemberServiceResponse};
 use protocol::token::{Role, Token};
 use protocol::wire::{Codec, Hello, HelloError, HelloRefusal, Io, Service};
 use raft::consensus::{Entry, Index, LogId, Payload, Term};
-use raft::network::peer_contract::{PeerServiceRequest, PeerServiceResponse};
+use raft::peer::peer_contract::{PeerServiceRequest, PeerServiceResponse};
 use raft::pipeline::entries;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -16,7 +16,7 @@ pub(crate) mod calls;
 pub mod client_access;
 pub mod connection_limits;
 pub(crate) mod etcd;
-pub(crate) mod handles;
+pub mod handles;
 pub mod http;
 mod identity;
 pub mod inbound;

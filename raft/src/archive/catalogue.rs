@@ -76,7 +76,8 @@ impl Catalogue {
         self.0.iter().filter(counts).map(|name| name.last).max()
     }
 
-    pub(crate) fn backups(&self) -> impl DoubleEndedIterator<Item = &Name> {
+    /// Returns the backups, in the order of their entries.
+    pub fn backups(&self) -> impl DoubleEndedIterator<Item = &Name> {
         self.0.iter().filter(|name| name.kind == Kind::Backup)
     }
 
@@ -131,17 +132,16 @@ impl Catalogue {
 
     /// Removes and returns the files that no moment from `since_ms` on needs, the oldest first.
     pub fn take_unneeded(&mut self, since_ms: u64) -> Vec<Name> {
-        let kept = self
-            .backups()
-            .rfind(|backup| backup.time_ms <= since_ms)
-            .map(|it| (it.last, it.time_ms));
-        self.take_before(kept)
+        let kept = self.backups().rfind(|backup| backup.time_ms <= since_ms).copied();
+        kept.map(|backup| self.take_before(backup)).unwrap_or_default()
     }
 
-    /// `kept` has the entry and the time of a backup.
-    pub(crate) fn take_before(&mut self, kept: Option<(u64, u64)>) -> Vec<Name> {
+    /// Removes and returns the files that no moment from this backup on needs.
+    pub fn take_before(&mut self, backup: Name) -> Vec<Name> {
         // The backups of an idle cluster have the same entry. The version of each is written after it.
-        self.0.extract_if(.., |name| Some((name.last, name.time_ms)) < kept).collect()
+        self.0
+            .extract_if(.., |name| (name.last, name.time_ms) < (backup.last, backup.time_ms))
+            .collect()
     }
 
     /// Returns the files with entries.

@@ -40,7 +40,8 @@ impl Link {
     }
 
     /// Sets whether it belongs to the archiver that the node has started.
-    pub(crate) fn of_node(self, is_of_node: bool) -> Self {
+    #[must_use]
+    pub fn of_node(self, is_of_node: bool) -> Self {
         Self { is_of_node, ..self }
     }
 

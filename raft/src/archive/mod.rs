@@ -41,6 +41,8 @@ pub use self::name::Name;
 pub use self::reading::Archive;
 pub use self::restore::Restored;
 pub(crate) use self::restore::remove_restored;
+pub use self::results::{WithResults, outcomes_after};
+pub use self::runs::Runs;
 pub use self::shelf::Shelf;
 
 /// Where the directory of a node has the copies of the program.

@@ -343,7 +343,10 @@ pub fn has_cluster(directory: &Path) -> bool {
 }
 
 /// Returns the cluster of the node in this directory, which may run.
-pub(crate) fn cluster_of(directory: &Path) -> Result<Option<u128>, IdentityError> {
+///
+/// # Errors
+/// Its identity is damaged.
+pub fn cluster_of(directory: &Path) -> Result<Option<u128>, IdentityError> {
     let file = directory.join("identity");
     read(&RealDisk, &file, MAX_FILE_BYTES)
         .map_or(Ok(None), |bytes| Ok(parse(&file, &bytes)?.cluster))

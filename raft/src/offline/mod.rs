@@ -16,7 +16,7 @@ use std::process::ExitCode;
 
 use clap::{Args, Command, Parser, Subcommand, ValueEnum};
 
-pub(crate) use self::read_only::ReadOnlyDisk;
+pub use self::read_only::ReadOnlyDisk;
 use self::report::Report;
 
 const EXIT_CODES: &str = "\

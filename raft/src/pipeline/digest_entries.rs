@@ -42,12 +42,13 @@ use super::digest_commits::{DigestCommits, Read};
 use super::leadership_transfer::Transfers;
 use super::outbox::Outbox;
 use super::pending::{Pending, Waiting};
-use super::{HOUSEKEEPING_TICKS, StageError, Tickets};
+use super::{HOUSEKEEPING_TICKS, StageError};
 use crate::consensus::{
     Entry, Envelope, Event, Index, Input, LogId, MachineState, NodeId, Output, Proposal,
     ProposalError, ProposalId, Raft, RoleName, SnapshotMeta, Status, Token,
 };
 use crate::control::{self, Clock, Controllers, Reports};
+use crate::counters::Tickets;
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
 use crate::session::SessionTable;

@@ -30,18 +30,10 @@ mod outbox;
 pub mod pending;
 pub mod snapshot_capture;
 
-/// What nodes tell each other about the versions of their program.
-pub mod switches {
-    pub use crate::control::{Standing, Wish};
-}
-
 use protocol::client::{Answer, Outcome, QueryError, SubmitError};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::consensus::{Index, NodeId};
-pub use crate::counters::{Ticket, Tickets};
-#[doc(hidden)]
-pub use crate::{command, session};
 
 /// Interval at which both stages check for expired requests, in ticks. The autopilot runs then,
 /// too.

@@ -3,8 +3,9 @@
 
 use protocol::client::SubmitError;
 
-use super::{Reply, StageError, SubmitOutcome, Ticket};
+use super::{Reply, StageError, SubmitOutcome};
 use crate::consensus::{Index, LogId, NodeId, Term};
+use crate::counters::Ticket;
 use crate::session::CommandId;
 use crate::sorted_queue::SortedQueue;
 

@@ -10,11 +10,11 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
 use super::AUTHOR;
-use super::tasks::FatalError;
 use crate::api::calls::ClientServer;
 use crate::api::operator::{OperatorServer, Readiness};
 use crate::chores;
 use crate::consensus::Index;
+use crate::fatal::FatalError;
 use crate::membership::start_over;
 use crate::pipeline::digest_entries::{Condition, Verdicts};
 use crate::process::other_cluster;

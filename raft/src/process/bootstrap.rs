@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
-use super::tasks::{FatalError, Synced};
+use super::tasks::Synced;
 use crate::consensus::{Membership, NodeInfo};
+use crate::fatal::FatalError;
 use crate::membership::identity::IdentityError;
 use crate::membership::node::Node;
 use crate::peer::gossip_link::GossipView;

@@ -25,10 +25,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use protocol::machine::versions::LOADED_LINK;
 
-use super::tasks::FatalError;
 use super::{RunError, StorageOptions, Stored};
 use crate::archive;
 use crate::consensus::{Index, LogId, Membership, SnapshotMeta};
+use crate::fatal::FatalError;
 use crate::membership::identity::{DataDir, IdentityError};
 use crate::pipeline::snapshot_capture::Label;
 use crate::session::{SessionTable, Sessions};

@@ -7,8 +7,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::tasks::FatalError;
 use super::{RunError, RunMode, STOP_TIMEOUT, effects_grace};
+use crate::fatal::FatalError;
 use crate::offline;
 use crate::settings::Settings;
 

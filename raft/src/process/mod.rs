@@ -36,11 +36,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{self, JoinSet};
 use tokio::time::timeout;
 
+pub use self::drain::ARCHIVER_VARIABLE;
 pub use self::error::RunError;
 pub use self::main::main;
 pub use self::stored::{StorageOptions, Stored};
-#[doc(hidden)]
-pub use crate::counters;
 #[doc(hidden)]
 pub use jump::{FIRST_INDEX_VARIABLE, MAX_FIRST_INDEX};
 #[doc(hidden)]

@@ -17,13 +17,11 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::consensus::{Envelope, Event, Index, MachineState, Message, NodeId, RoleName};
 use crate::counters::Metrics;
-pub use crate::fatal::FatalError;
+use crate::fatal::FatalError;
 use crate::membership::autopilot::GossipMember;
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::Senders;
-use crate::pipeline::digest_commits::{
-    CommitsEvent, CommitsStatus, LinkCall, LinkEvent, MachineCall,
-};
+use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, LinkCall, LinkEvent};
 use crate::pipeline::digest_entries::ahead::{Ahead, EarlyRun};
 use crate::pipeline::digest_entries::rest::Progress;
 use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, ExtraEvent};
@@ -46,44 +44,40 @@ pub const QUEUE_EVENTS: usize = 4096;
 const BATCH_EVENTS: usize = 1024;
 
 /// Runs both stages.
-pub struct PipelineTask {
+pub(crate) struct PipelineTask {
     /// The first stage, which contains the second.
-    pub stage: DigestEntries,
+    pub(crate) stage: DigestEntries,
     /// Events for the first stage.
-    pub inbox: mpsc::Receiver<EntriesEvent>,
+    pub(crate) inbox: mpsc::Receiver<EntriesEvent>,
     /// Progress of the log. The newest value includes all earlier ones.
-    pub synced: watch::Receiver<Synced>,
+    pub(crate) synced: watch::Receiver<Synced>,
     /// Thread that writes the log.
-    pub log: Writer,
+    pub(crate) log: Writer,
     /// Connections to the other nodes.
-    pub peers: Peers,
+    pub(crate) peers: Peers,
     /// Transfers of snapshots to peers.
-    pub senders: Senders,
+    pub(crate) senders: Senders,
     /// Bytes of log entries to keep although a snapshot contains them.
-    pub keep_trailing_bytes: u64,
-    /// Events for the second stage, which must not wait behind new commands. The link of a process
-    /// has a queue of its own.
-    pub commits: mpsc::Receiver<CommitsEvent>,
-    /// Calls to the state machine. The link of a process has a queue of its own.
-    pub calls: mpsc::Sender<MachineCall>,
+    pub(crate) keep_trailing_bytes: u64,
+    /// Events for the second stage, which must not wait behind new commands. The link has a queue of its own.
+    pub(crate) commits: mpsc::Receiver<CommitsEvent>,
     /// Status of the second stage, for the other tasks; sent only when it changes.
-    pub status: watch::Sender<CommitsStatus>,
+    pub(crate) status: watch::Sender<CommitsStatus>,
     /// Present leader, for tasks that forward requests.
-    pub leader: watch::Sender<Option<NodeId>>,
+    pub(crate) leader: watch::Sender<Option<NodeId>>,
     /// Last committed entry, for requests that wait for the next one. Closed when the process
     /// starts to stop.
-    pub committed: watch::Sender<Index>,
+    pub(crate) committed: watch::Sender<Index>,
     /// Length of a tick.
-    pub tick: Duration,
+    pub(crate) tick: Duration,
     /// Counters that this task updates.
-    pub metrics: Arc<Metrics>,
+    pub(crate) metrics: Arc<Metrics>,
 }
 
 /// Where the task finds [`ExtraEvent`]s and the events of the link, and leaves pleas.
 pub(crate) struct Extras {
     pub(crate) queue: mpsc::Receiver<ExtraEvent>,
     pub(crate) link: mpsc::Receiver<LinkEvent>,
-    /// It takes the place of [`PipelineTask::calls`], which can have no orders.
     pub(crate) calls: mpsc::Sender<LinkCall>,
     pub(crate) machine: watch::Receiver<KnownMachine>,
     pub(crate) pleas: mpsc::Sender<(NodeId, Plea)>,
@@ -103,7 +97,7 @@ impl Extras {
 
 impl PipelineTask {
     /// Runs until `stop`. Then it finishes the requests in progress, and syncs the log.
-    pub(crate) async fn run_with(
+    pub(crate) async fn run(
         mut self,
         mut extras: Extras,
         reports: Arc<Reports>,

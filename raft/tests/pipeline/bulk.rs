@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use protocol::machine::CommandResult;
 use raft::consensus::{Entry, Index, LogId, NodeId, Payload, Term};
-use raft::internal;
 use raft::pipeline::digest_commits::MachineEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 
@@ -11,7 +10,7 @@ use super::entries::{append, leader_with_machine, pass, settle, stage, submissio
 use super::fixture::tell;
 
 fn taken(stage: &mut DigestEntries) -> usize {
-    internal::digest_commits(stage, (Vec::new(), Vec::new()), true).0.taken.len()
+    stage.run_second_stage(&mut Vec::new(), &mut Vec::new(), true).taken.len()
 }
 
 /// Gives a follower this many committed entries.

@@ -10,13 +10,13 @@ use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, LogId, MachineState, Payload, ReadId, Term};
-use raft::internal::{self, LinkCall};
+use raft::counters::Ticket;
 use raft::pipeline::backlog::Backlog;
 use raft::pipeline::digest_commits::{
-    CommitsEvent, DigestCommits, MachineCall, MachineEvent, MachineTask, Read,
+    CommitsEvent, DigestCommits, LinkCall, MachineCall, MachineEvent, MachineTask, Read,
 };
 use raft::pipeline::pending::Waiting;
-use raft::pipeline::{QueryOutcome, StageError::Final, SubmitOutcome, Ticket};
+use raft::pipeline::{QueryOutcome, StageError::Final, SubmitOutcome};
 use raft::session::{CommandId, SessionTable, checksum};
 use tokio::sync::oneshot;
 
@@ -77,7 +77,7 @@ impl World {
     pub(crate) fn run(&mut self, call: impl FnOnce(&mut DigestCommits)) {
         call(&mut self.stage);
         self.states.extend(self.stage.flush());
-        self.calls.extend(internal::exchange(&mut self.stage, None));
+        self.calls.extend(std::iter::from_fn(|| self.stage.next_link_call()));
         while let Some(call) = self.calls.pop_front() {
             let LinkCall::Task(MachineCall { attachment, task }) = call else { panic!("{call:?}") };
             assert_eq!(attachment, self.attachment);
@@ -117,7 +117,7 @@ impl World {
     }
 
     pub(crate) fn machine(&mut self, event: MachineEvent) {
-        self.calls.extend(internal::exchange(&mut self.stage, Some(event.into())));
+        self.stage.on_link_event(event.into());
         self.run(|_| {});
     }
 

@@ -2,7 +2,7 @@
 
 use raft::consensus::{Index, LogId, NodeId, Term};
 use raft::membership::starts::{Proof, Start, Testimony};
-use raft::network::peer_contract::Greeting;
+use raft::peer::peer_contract::Greeting;
 use raft::pipeline::digest_entries::{Condition, EntriesEvent};
 
 use super::entries::{ask, stage, submission, time_of};

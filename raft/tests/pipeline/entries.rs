@@ -12,7 +12,7 @@ use raft::consensus::{
     NodeId, Payload, Raft, Restored, Term, Token,
 };
 use raft::membership::autopilot::{Autopilot, GossipMember, Policy};
-use raft::network::peer_contract::LeaveAnswer;
+use raft::peer::peer_contract::LeaveAnswer;
 use raft::pipeline::digest_commits::{DigestCommits, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::{
     DigestEntries, EntriesActions, EntriesEvent, FetchFor, MAX_WAITING_CALLERS, Submission,

@@ -11,8 +11,9 @@ use raft::command::Kind;
 use raft::consensus::{
     Config, Envelope, Index, LogId, MachineState, Membership, Message, NodeId, Raft, Restored,
 };
-use raft::internal::{self, LinkCall, LinkEvent};
-use raft::pipeline::digest_commits::{DigestCommits, MachineEvent, MachineTask};
+use raft::pipeline::digest_commits::{
+    DigestCommits, LinkCall, LinkEvent, MachineEvent, MachineTask,
+};
 use raft::pipeline::digest_entries::{
     Condition, DigestEntries, EntriesActions, EntriesEvent, ExtraEvent, Greeting, Heard, Turn,
 };
@@ -146,10 +147,9 @@ impl<M: Machine> Node<M> {
         let inbox = std::mem::take(&mut self.inbox);
         let mut sent = settle_at(&mut self.stage, inbox, self.clock_ms).send;
         loop {
-            let told = (std::mem::take(&mut self.answers), Vec::new());
-            let (actions, calls) = internal::digest_commits(&mut self.stage, told, true);
+            let actions = self.stage.run_second_stage(&mut self.answers, &mut Vec::new(), true);
+            self.calls.extend(std::iter::from_fn(|| self.stage.next_link_call()));
             sent.extend(self.sync(actions));
-            self.calls.extend(calls);
             if self.is_paused {
                 self.tell(MachineEvent::Alive);
                 return sent;
@@ -171,10 +171,10 @@ pub(crate) fn tell(
     stage: &mut DigestEntries,
     event: Option<MachineEvent>,
 ) -> (EntriesActions, Vec<MachineTask>) {
-    let told = event.into_iter().map(LinkEvent::from).collect();
-    let (actions, calls) = internal::digest_commits(stage, (told, Vec::new()), false);
+    let mut told = event.into_iter().map(LinkEvent::from).collect();
+    let actions = stage.run_second_stage(&mut told, &mut Vec::new(), false);
     let task = |call| if let LinkCall::Task(call) = call { call.task } else { panic!("{call:?}") };
-    (actions, calls.into_iter().map(task).collect())
+    (actions, std::iter::from_fn(|| stage.next_link_call()).map(task).collect())
 }
 
 pub(crate) fn attached(attachment: u64, applied: LogId, name: &str, version: &str) -> MachineEvent {

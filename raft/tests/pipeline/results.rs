@@ -10,9 +10,10 @@ use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, Message, NodeId, Restored, RoleName};
-use raft::internal::{self, Detail, LinkEvent};
 use raft::pipeline::backlog::Backlog;
-use raft::pipeline::digest_commits::{Capture, CommitsEvent, MachineEvent, MachineTask};
+use raft::pipeline::digest_commits::{
+    Capture, CommitsEvent, Detail, LinkEvent, MachineEvent, MachineTask,
+};
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent, ExtraEvent};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -23,7 +24,7 @@ use crate::support::membership;
 type Node = fixture::Node<Shop>;
 
 fn capture(stage: &mut DigestEntries, request: Capture) {
-    internal::digest_commits(stage, (Vec::new(), vec![CommitsEvent::Capture(request)]), false);
+    stage.run_second_stage(&mut Vec::new(), &mut vec![CommitsEvent::Capture(request)], false);
 }
 
 /// Answers everything with its tax.
@@ -77,14 +78,14 @@ impl Node {
         };
         let term = self.stage.raft().term_at(Index(applied)).unwrap_or_default();
         let event = attached(0, LogId::new(term, Index(applied)), "shop", "");
-        self.tell(LinkEvent::Released(event, detail));
+        self.tell(LinkEvent::Machine(event, detail));
         self.machine.loses_results = false;
     }
 
     /// The link tells what an entry has done, before the answers that wait.
     fn trace(&mut self, entry: u64, writes: Option<u32>) {
         let traces = Detail::Traces(vec![Trace::new(entry, writes)]);
-        self.answers.insert(0, LinkEvent::Released(MachineEvent::Alive, traces));
+        self.answers.insert(0, LinkEvent::Machine(MachineEvent::Alive, traces));
     }
 
     fn alone_with_tax() -> Self {

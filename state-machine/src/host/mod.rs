@@ -8,7 +8,7 @@
 //! process ends, and the call is not acknowledged.
 
 pub(crate) mod attempts;
-pub(crate) mod orders;
+pub mod orders;
 mod pinned;
 mod results;
 mod transfer;

@@ -1,6 +1,6 @@
 //! State machines that own their state: a program without tables, and the trait `State` in Rust.
 //!
-//! Both are released, so they get repairs, but no features. No command of a program with tables comes
+//! Both get repairs, but no features. No command of a program with tables comes
 //! here: the test of the layers keeps `program`, `tables` and `with_tables` from importing this module.
 //!
 //! | module | content |

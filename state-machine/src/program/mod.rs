@@ -57,11 +57,15 @@ pub(crate) mod upkeep;
 mod usage;
 
 pub(crate) use child::PROGRAM_VARIABLE;
-pub(crate) use error::ProgramError;
+pub use error::ProgramError;
 pub(crate) use instance::{Instance, Open, not_running};
-pub(crate) use launcher::Launcher;
-pub(crate) use message::{Answer, Request};
-pub(crate) use performer::Performer;
+pub use launcher::Launcher;
+pub(crate) use message::Request;
+pub use message::{Answer, Message};
+pub use performer::Performer;
+pub use process::CommandLine;
+pub use running::Conversation;
+pub use socket::{SOCKET_VARIABLE, SocketLauncher};
 
 #[cfg(test)]
 #[path = "../../examples/counter.rs"]

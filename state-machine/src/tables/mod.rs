@@ -1,4 +1,4 @@
-//! Programs with tables: the node keeps the data in SQLite, and the program has only [`Rules`].
+//! Programs with tables: the node keeps the data in SQLite, and the program has only `Rules`.
 //!
 //! ```text
 //!  entries ─▶ once, batch ─▶ entry ─ run ─▶ the program
@@ -14,7 +14,7 @@
 //! |---|---|
 //! | `sources` | outside of a node: the files that `outrigger import` reads, and the past rows for `bring-back` |
 //! | `tools` | outside of a node: the tests of a program, and exports |
-//! | `entries` | [`Tables`], which applies the entries of the log |
+//! | `entries` | `Tables`, which applies the entries of the log |
 //! | `storage` | the file: its formats, syncs, snapshots and restores, and the search for damage |
 //! | `reads` | what other threads read, on connections of their own |
 //! | `work` | one call of the program; timers, effects, workflows and idempotency keys, as rows |
@@ -28,7 +28,7 @@ mod entries;
 mod import;
 mod reads;
 mod schema;
-pub(crate) mod sources;
+pub mod sources;
 mod sql;
 mod storage;
 #[cfg(test)]

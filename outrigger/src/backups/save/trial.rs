@@ -13,7 +13,7 @@ use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
 use protocol::wall_clock_ms;
 use raft::snapshots::storage::{self, SnapshotReader};
 use raft::wal::RealDisk;
-use state_machine::internal::SNAPSHOT_OF_TABLES;
+use state_machine::tables::SNAPSHOT_OF_TABLES;
 
 use crate::backups::scratch::NO_PROGRAM;
 use crate::os::sweeper;

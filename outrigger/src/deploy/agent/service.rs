@@ -52,7 +52,7 @@ pub(super) fn look() -> Result<Facts> {
             .zip(fs::read(EXECUTABLE).ok())
             .map(|(file, content)| (file, sum_of([content]), release));
     }
-    let cluster = raft::internal::cluster_of(&data.join("raft"))?;
+    let cluster = raft::membership::identity::cluster_of(&data.join("raft"))?;
     let environment = match fs::read(format!("/proc/{}/environ", property("MainPID")?)) {
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
             bail!("root cannot read the variables of the service: {error}")

@@ -16,8 +16,10 @@ use protocol::machine::entries::Entry;
 use protocol::machine::tables::Refusal;
 use protocol::machine::timers::Selection;
 use state_machine::WARNINGS_QUERY;
-use state_machine::internal::{AnyMachine, RunsOnce, describe_writes};
+use state_machine::any_machine::AnyMachine;
 use state_machine::machine::Machine as _;
+use state_machine::runs_once::RunsOnce;
+use state_machine::tables::describe_writes;
 
 use super::trial::{Subject, Trial, log_of, shown};
 use super::{Check, EFFECTS, Step, TIMERS, step_at, write_commands};

@@ -11,7 +11,7 @@ use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
 use protocol::machine::tables::{Invocation, Refusal};
 use raft::consensus::{Index, LogId, Term};
-use state_machine::internal::Logged;
+use state_machine::tables::Logged;
 
 use crate::upgrade::comparison::{ENOUGH_COMMANDS, load_both};
 use crate::upgrade::findings::{Findings, Subject};

@@ -6,7 +6,7 @@ use protocol::machine::agenda::Event;
 use protocol::machine::entries::Entry;
 use protocol::machine::inspection::Unfit;
 use protocol::machine::tables::Invocation;
-use state_machine::internal::Logged;
+use state_machine::tables::Logged;
 
 use crate::os::output::print;
 use crate::upgrade::comparison::{Terms, show_new_warnings};

@@ -8,8 +8,7 @@ use protocol::internal::brakes::Brakes as Known;
 use protocol::internal::edits::Edit;
 use protocol::machine::agenda::{Position, Review};
 use protocol::machine::versions::Version;
-use raft::command::Kind;
-use raft::internal::rollback_body;
+use raft::command::{Command, Kind};
 use raft::pipeline::digest_entries::ExtraEvent;
 use rand::RngExt;
 use state_machine::machine::Machine as _;
@@ -139,7 +138,7 @@ impl World {
             self.print(|| format!("rollback of version {bad} to {target}"));
             let Brakes { rests_until, rng, .. } = &mut self.features.brakes;
             *rests_until = Some(self.now + rng.random_range(2 * SECOND..6 * SECOND));
-            self.submit_and_forget(slot, Kind::Switch, rollback_body(bad, target));
+            self.submit_and_forget(slot, Kind::Switch, Command::rollback_body(bad, target));
         }
     }
 

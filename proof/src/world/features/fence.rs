@@ -8,8 +8,7 @@ use std::ops::Range;
 use protocol::internal::lineage::{Change, LEVEL, Succession};
 use protocol::machine::agenda::Review;
 use raft::consensus::Term;
-use raft::internal::lineage_entry;
-use raft::pipeline::digest_entries::ExtraEvent;
+use raft::pipeline::digest_entries::{ExtraEvent, Signed};
 use rand::RngExt;
 
 use super::super::World;
@@ -64,7 +63,7 @@ impl World {
         if let Some(standing) = fence.standing.as_ref().filter(|_| overrules) {
             let change = Change::Overrule { note: standing.note.clone(), user: "admin".to_owned() };
             raft.entries
-                .handle_extra(ExtraEvent::Signed(lineage_entry(change, self.plan.timeout_ticks)));
+                .handle_extra(ExtraEvent::Signed(Signed::lineage(change, self.plan.timeout_ticks)));
         }
     }
 

@@ -15,7 +15,7 @@ use protocol::machine::entries::EntryBlob;
 use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, Term};
 use rand::RngExt;
-use state_machine::internal::obey;
+use state_machine::host::orders::obey;
 use state_machine::machine::{Machine as _, MachineError};
 
 use super::super::World;

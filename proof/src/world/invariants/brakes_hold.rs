@@ -13,7 +13,6 @@ use protocol::machine::CommandResult;
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, Term};
-use raft::internal::rolled_back;
 
 use super::super::machine::Called;
 use super::super::trace::digest;
@@ -78,7 +77,7 @@ impl Brakes {
     /// Follows a committed switch. Returns the version after it.
     pub(super) fn follow_switch(&mut self, present: Option<Version>, switch: &Command) -> Version {
         let new = switch.switch().0;
-        match (rolled_back(switch), present) {
+        match (switch.rolled_back(), present) {
             (Some(bad), Some(present)) if bad != present => return present,
             (Some(bad), _) => _ = self.barred.insert(bad, false),
             (None, _) => assert!(

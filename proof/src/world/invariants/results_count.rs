@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use protocol::internal::orders::Run;
 use protocol::machine::CommandResult;
-use raft::command::{Command, HEADER_BYTES, Kind};
+use raft::command::{Command, HEADER_BYTES, Joiner, Kind, ResultPart};
 use raft::consensus::Index;
-use raft::internal::{Joiner, ResultPart};
 
 const BEGIN: &[u8] = br#"{"results-begin":{}}"#;
 

@@ -10,12 +10,11 @@ use protocol::machine::agenda::{Attempt, Effect};
 use protocol::machine::versions::Version;
 use rand::RngExt;
 use serde_json::{Value, json};
+use state_machine::Program;
+use state_machine::any_machine::AnyMachine as Boxed;
 use state_machine::attachment::Attachment;
-use state_machine::bindings::error::ProgramError;
-use state_machine::bindings::program::{Conversation, Launcher, Performer, Program};
-use state_machine::bindings::{Answer, Message};
-use state_machine::internal::AnyMachine as Boxed;
 use state_machine::machine::MachineError;
+use state_machine::program::{Answer, Conversation, Launcher, Message, Performer, ProgramError};
 use tempfile::TempDir;
 
 use super::super::random::{Rng, pick};

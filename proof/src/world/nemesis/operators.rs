@@ -1,7 +1,7 @@
 //! Requests of operators: leadership transfers, elections and removal of nodes.
 
 use raft::consensus::NodeId;
-use raft::network::peer_contract::LeaveAnswer;
+use raft::peer::peer_contract::LeaveAnswer;
 use raft::pipeline::digest_entries::EntriesEvent;
 use raft::pipeline::leadership_transfer::TransferOutcome;
 use rand::RngExt;

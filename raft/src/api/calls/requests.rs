@@ -20,6 +20,7 @@ use tokio::time::{sleep, sleep_until, timeout, timeout_at};
 use super::ClientServer;
 use crate::command::{Command, Kind, MARKS_LEVEL};
 use crate::consensus::NodeId;
+use crate::counters::Ticket;
 use crate::in_ticks;
 use crate::intake::Place;
 use crate::peer::forward::{Failure, ForwardItem, Forwarded};
@@ -30,7 +31,7 @@ use crate::pipeline::digest_entries::{
     EntriesEvent, ExtraEvent, MAX_WAITING_CALLERS, Signed, Submission,
 };
 use crate::pipeline::machine_link::KnownMachine;
-use crate::pipeline::{QueryOutcome, Reply, StageError, SubmitOutcome, Ticket};
+use crate::pipeline::{QueryOutcome, Reply, StageError, SubmitOutcome};
 
 /// The leader's own timeout error may arrive this long after the deadline.
 const LEADER_ANSWER_MARGIN: Duration = Duration::from_millis(100);

@@ -55,7 +55,7 @@ impl Follower {
         let (to_new, new) = mpsc::channel(8);
         let route = |forwards| Route { address: "host:1".to_owned(), forwards };
         let routes = [(OLD, route(to_old)), (NEW, route(to_new))].into();
-        let server = ClientServer::new(Handles::of_released(Shared {
+        let server = ClientServer::new(Handles::without_pipeline(Shared {
             routes: watch::channel(Arc::new(routes)).1,
             leader: leader_seen,
             committed: committed_seen,
@@ -371,7 +371,7 @@ async fn leader_with_wrong_state_machine_takes_no_commands() {
     let (_dir, shared, mut events) = Shared::for_tests();
     let mut machine = shared.machine.borrow().clone();
     machine.name = Some("program".to_owned());
-    let server = ClientServer::new(Handles::of_released(Shared {
+    let server = ClientServer::new(Handles::without_pipeline(Shared {
         leader: watch::channel(Some(shared.node.id)).1,
         machine: watch::channel(machine).1,
         ..shared

@@ -21,9 +21,9 @@ pub use watchers::Watchers;
 /// Time to kill the processes of effects. If the tables are busy for longer, they do that when they learn of the next leader.
 const INTERRUPT_LIMIT: Duration = Duration::from_millis(500);
 
-/// [`Shared`], with all that this released type has no field for. New state of the handlers belongs here.
+/// [`Shared`], with the reports and the second queue of the first stage.
 #[derive(Debug)]
-pub(crate) struct Handles {
+pub struct Handles {
     shared: Shared,
     pub(crate) reports: Arc<Reports>,
     /// The second queue of the first stage, beside [`Shared::inbox`].
@@ -45,9 +45,8 @@ impl Handles {
         Arc::new(Self { shared, reports, extra_events })
     }
 
-    /// For a node that a program has assembled from released parts. Its pipeline reads no second queue,
-    /// so that queue is closed. The released functions take no reports, so each part has its own.
-    pub(crate) fn of_released(shared: Shared) -> Arc<Self> {
+    /// For tests of the handlers, in which a stub answers [`Shared::inbox`]. The second queue is closed.
+    pub fn without_pipeline(shared: Shared) -> Arc<Self> {
         let reports = Reports::new(&shared.metrics);
         Self::new(shared, reports, mpsc::channel(1).0)
     }
@@ -72,7 +71,6 @@ impl Handles {
     }
 }
 
-/// A handler need not know which of its handles are released.
 impl Deref for Handles {
     type Target = Shared;
 

@@ -1,5 +1,4 @@
-//! The released part of the [`Handles`](super::Handles). Programs build it field by field, so it cannot
-//! get another field.
+//! The part of the [`Handles`](super::Handles) that a test can build field by field.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

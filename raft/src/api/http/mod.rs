@@ -66,7 +66,7 @@ pub(super) use self::connection::refuse;
 use self::place::{Place, Slot};
 use self::routes::Routers;
 use crate::api::connection_limits::{SilentConnections, for_health_checks, for_watchers};
-use crate::api::handles::{Handles, Shared};
+use crate::api::handles::Handles;
 
 /// A stopping process closes the port when no client has connected for this time.
 const CLOSE_PAUSE: Duration = Duration::from_millis(20);
@@ -79,15 +79,6 @@ const SPARE_WAIT: Duration = Duration::from_millis(20);
 /// Accepts connections until the process stops. Then it closes the port, and requests in progress
 /// are finished.
 pub async fn run(
-    listener: Listener,
-    shared: Shared,
-    max_connections: usize,
-    connections: Connections,
-) {
-    run_with(listener, Handles::of_released(shared), max_connections, connections).await;
-}
-
-pub(crate) async fn run_with(
     listener: Listener,
     shared: Arc<Handles>,
     max_connections: usize,

@@ -31,7 +31,7 @@ use tokio_rustls::client::TlsStream;
 
 use super::{Connections, https, run};
 use crate::api::client_access::{ClientAccess, ClientAuth};
-use crate::api::handles::Shared;
+use crate::api::handles::{Handles, Shared};
 use crate::command::Kind;
 use crate::consensus::{Entry, Index, LogId, Membership, NodeId, Status, Term};
 use crate::counters::Metrics;
@@ -127,7 +127,8 @@ async fn serve_as(
     let address = listener.local_address().unwrap();
     let (stop, stopping) = watch::channel(false);
     let connections = connections(stopping);
-    let server = tokio::spawn(run(listener, shared, MAX_CONNECTIONS, connections.clone()));
+    let handles = Handles::without_pipeline(shared);
+    let server = tokio::spawn(run(listener, handles, MAX_CONNECTIONS, connections.clone()));
     Served { metrics, address, stop, connections, server, commands, queries, keys, _dir: dir }
 }
 

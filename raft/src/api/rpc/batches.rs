@@ -30,9 +30,10 @@ use super::stopping::UntilStopping;
 use crate::api::calls::{ClientServer, is_above_level, stopping};
 use crate::api::limits::Rest;
 use crate::command::Kind;
+use crate::counters::Ticket;
 use crate::intake::Place;
 use crate::pipeline::backlog::SMALL_BYTES;
-use crate::pipeline::{StageError, SubmitOutcome, Ticket};
+use crate::pipeline::{StageError, SubmitOutcome};
 
 /// Serves one connection after the hellos. Calls continue while the client does not read, and are
 /// dropped with the connection.
@@ -261,7 +262,7 @@ mod tests {
         // A closed channel would mean that the node stops.
         let committed = Box::leak(Box::new(watch::Sender::new(Index(0)))).subscribe();
         let shared = Shared { inbox, machine, leader, committed, ..shared };
-        (dir, ClientServer::of_connection(Handles::of_released(shared)), events)
+        (dir, ClientServer::of_connection(Handles::without_pipeline(shared)), events)
     }
 
     fn command(id: u64, bytes: usize) -> Call {

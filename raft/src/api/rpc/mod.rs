@@ -23,7 +23,6 @@ use crate::api::connection_limits::{
     ConnectionLimits, SilentConnections, WRITE_TIMEOUT_MS, close_if_unread, for_health_checks,
 };
 use crate::api::handles::Handles;
-pub use crate::api::handles::{LastOverview, MAX_SESSION_OPENINGS, Shared, Watchers};
 use crate::api::identity::Identity;
 use crate::api::inbound::{Admitted, GRACE, Inbound};
 use crate::api::operator::OperatorServer;
@@ -38,11 +37,7 @@ use stopping::UntilStopping;
 const KEY_REMOVAL_GRACE: Duration = Duration::from_secs(1);
 
 /// Accepts connections forever.
-pub async fn run(listener: Listener, shared: Shared, limits: ConnectionLimits) {
-    run_with(listener, Handles::of_released(shared), limits).await;
-}
-
-pub(crate) async fn run_with(listener: Listener, shared: Arc<Handles>, limits: ConnectionLimits) {
+pub async fn run(listener: Listener, shared: Arc<Handles>, limits: ConnectionLimits) {
     let server = Server::new(shared, limits.clients);
     let mut unauthenticated = SilentConnections::new(limits.unauthenticated);
     loop {

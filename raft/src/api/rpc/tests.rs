@@ -13,6 +13,7 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::{mpsc, watch};
 
 use super::*;
+use crate::api::handles::Shared;
 use crate::consensus::Index;
 use crate::peer::forward;
 use crate::peer::peer_contract::{Answers, Forward, PeerService};
@@ -36,14 +37,14 @@ async fn listen() -> (Listener, Endpoint) {
 async fn serve(shared: &Shared) -> Endpoint {
     let (listener, endpoint) = listen().await;
     let limits = ConnectionLimits { clients: 1, http: 1, unauthenticated: 2 };
-    tokio::spawn(run(listener, shared.clone(), limits));
+    tokio::spawn(run(listener, Handles::without_pipeline(shared.clone()), limits));
     endpoint
 }
 
 #[test]
 fn refused_peer_blocks_no_real_peer() {
     let (_dir, shared, _events) = Shared::for_tests();
-    let server = Server::new(Handles::of_released(shared.clone()), 1);
+    let server = Server::new(Handles::without_pipeline(shared.clone()), 1);
     let newest = hello(&shared, u64::MAX);
     for (refused, expected) in [
         (Hello { cluster: 0, ..newest }, HelloRefusal::ForeignCluster),
@@ -62,7 +63,7 @@ fn refused_peer_blocks_no_real_peer() {
 fn peer_of_another_cluster_blocks_no_real_peer() {
     let (_dir, shared, _events) = Shared::for_tests();
     shared.node.adopt_cluster(CLUSTER).unwrap();
-    let server = Server::new(Handles::of_released(shared.clone()), 1);
+    let server = Server::new(Handles::without_pipeline(shared.clone()), 1);
     let foreign = Hello { cluster: CLUSTER + 1, ..hello(&shared, u64::MAX) };
     assert_eq!(server.admit(&foreign).unwrap_err(), HelloRefusal::ForeignCluster);
     assert!(server.admit(&hello(&shared, 1)).is_ok());
@@ -131,7 +132,8 @@ async fn client_that_stops_reading_is_disconnected() {
         }
     };
     let (_not_stopping, committed) = watch::channel(Index(0));
-    let server = ClientServer::of_connection(Handles::of_released(Shared { committed, ..shared }));
+    let server =
+        ClientServer::of_connection(Handles::without_pipeline(Shared { committed, ..shared }));
     let hello = Hello::new(Service::Client, 0, 0, 0);
     let serving = async {
         tokio::select! {
@@ -210,7 +212,7 @@ fn submission(events: &mut mpsc::Receiver<EntriesEvent>) -> Submission {
 #[tokio::test]
 async fn forwarded_request_respects_the_request_timeout() {
     let (_dir, shared, mut events) = Shared::for_tests();
-    let peer = PeerServer::new(Handles::of_released(shared), NodeId(PEER));
+    let peer = PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER));
     let mut answer = pin!(peer.forward(tarpc::context::current(), vec![slow()]));
     assert!(poll_immediate(&mut answer).await.is_none());
     let timeout_ticks = submission(&mut events).timeout_ticks;
@@ -220,7 +222,7 @@ async fn forwarded_request_respects_the_request_timeout() {
 #[tokio::test]
 async fn reads_forwarded_by_a_peer_have_a_limited_backlog() {
     let (_dir, shared, mut events) = Shared::for_tests();
-    let peer = PeerServer::new(Handles::of_released(shared), NodeId(PEER));
+    let peer = PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER));
     let mut answer = pin!(peer.forward(tarpc::context::current(), vec![read(0)]));
     assert!(poll_immediate(&mut answer).await.is_none());
     let EntriesEvent::Query { backlog, .. } = events.try_recv().unwrap() else {
@@ -234,8 +236,10 @@ async fn reads_forwarded_by_a_peer_have_a_limited_backlog() {
 #[tokio::test]
 async fn forwarded_request_ends_although_its_peer_never_asks_again() {
     let (_dir, shared, mut events) = Shared::for_tests();
-    let (metrics, peer) =
-        (Arc::clone(&shared.metrics), PeerServer::new(Handles::of_released(shared), NodeId(PEER)));
+    let (metrics, peer) = (
+        Arc::clone(&shared.metrics),
+        PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER)),
+    );
     let first = peer.clone().forward(tarpc::context::current(), vec![slow(), quick()]).await;
     assert!(first.rest.is_some() && metrics.requests_waiting.outstanding() == 1);
     drop(submission(&mut events));
@@ -253,7 +257,7 @@ async fn forwarded_request_ends_although_its_peer_never_asks_again() {
 #[tokio::test]
 async fn sluggish_request_does_not_delay_its_batch() {
     let (_dir, shared, mut events) = Shared::for_tests();
-    let peer = PeerServer::new(Handles::of_released(shared), NodeId(PEER));
+    let peer = PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER));
     let context = tarpc::context::current();
     let first = peer.clone().forward(context, vec![slow(), quick(), quick()]).await;
     assert!(matches!(first.outcomes[..], [(1, _), (2, _)]), "{first:?}");
@@ -268,7 +272,7 @@ async fn sluggish_request_does_not_delay_its_batch() {
 #[tokio::test]
 async fn too_long_batch_is_not_executed() {
     let (_dir, shared, mut events) = Shared::for_tests();
-    let peer = PeerServer::new(Handles::of_released(shared), NodeId(PEER));
+    let peer = PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER));
     let batch = vec![(Forward::Leave, 1_000); forward::BATCH_ITEMS + 1];
     let answer = pin!(peer.forward(tarpc::context::current(), batch));
     assert_eq!(poll_immediate(answer).await, Some(Answers::default()));
@@ -278,7 +282,7 @@ async fn too_long_batch_is_not_executed() {
 #[tokio::test]
 async fn parked_requests_are_dropped_with_their_connection() {
     let (_dir, shared, mut events) = Shared::for_tests();
-    let peer = PeerServer::new(Handles::of_released(shared), NodeId(PEER));
+    let peer = PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER));
     let first = peer.clone().forward(tarpc::context::current(), vec![slow(), quick()]).await;
     assert!(first.rest.is_some(), "one has no answer yet");
     let mut submission = submission(&mut events);

@@ -20,8 +20,6 @@ use crate::session::SessionTable;
 /// An event for this stage.
 #[derive(Debug)]
 pub enum CommitsEvent {
-    /// From the link of a released program, which tells no details and carries no orders.
-    Machine(MachineEvent),
     /// A new snapshot needs the session table.
     Capture(Capture),
 }
@@ -112,11 +110,11 @@ pub enum MachineEvent {
     },
 }
 
-/// An event from the link, with all that belongs to it. [`MachineEvent`] is released, and cannot grow.
+/// An event from the link, with all that belongs to it.
 #[derive(Debug)]
 pub enum LinkEvent {
     /// From any state machine.
-    Released(MachineEvent, Detail),
+    Machine(MachineEvent, Detail),
     /// To an [`Order`].
     Answer(Answer),
     /// An attempt at an effect of tables has ended. The next review tells how.
@@ -145,11 +143,11 @@ pub enum Detail {
 
 impl From<MachineEvent> for LinkEvent {
     fn from(event: MachineEvent) -> Self {
-        Self::Released(event, Detail::None)
+        Self::Machine(event, Detail::None)
     }
 }
 
-/// What the link sends to the state machine. [`MachineTask`] is released, and cannot grow.
+/// What the link sends to the state machine.
 #[derive(Debug, PartialEq, Eq)]
 pub enum LinkCall {
     /// For any state machine.

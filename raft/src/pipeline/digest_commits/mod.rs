@@ -41,7 +41,7 @@ pub use self::batches::MAX_QUEUED_BYTES;
 pub use self::events::{
     Capture, CaptureRefused, CommitsEvent, CommitsStatus, MachineCall, MachineEvent, MachineTask,
 };
-pub(crate) use self::events::{Detail, LinkCall, LinkEvent};
+pub use self::events::{Detail, LinkCall, LinkEvent};
 pub use self::health::MACHINE_TIMEOUT;
 pub use self::reads::{Read, Reads};
 #[doc(hidden)]
@@ -80,7 +80,7 @@ pub struct DigestCommits {
     /// The entry to take next. It goes back for a state machine that lacks older entries.
     next: Index,
     /// The limits for batches and queries in flight also limit these.
-    pub(crate) calls: VecDeque<LinkCall>,
+    calls: VecDeque<LinkCall>,
     machine: Machine,
     /// Type of the attached state machine.
     machine_name: String,
@@ -189,14 +189,15 @@ impl DigestCommits {
     pub fn handle(&mut self, events: &mut Vec<CommitsEvent>) {
         for event in events.drain(..) {
             match event {
-                CommitsEvent::Machine(event) => {
-                    self.once.lacks_orders = true;
-                    self.on_link_event(event.into());
-                }
                 CommitsEvent::Capture(capture) => self.captures.wait(capture, self.now),
             }
         }
         self.refuse_wrong_machine();
+    }
+
+    /// Removes the oldest call for the state machine.
+    pub fn next_link_call(&mut self) -> Option<LinkCall> {
+        self.calls.pop_front()
     }
 
     /// Returns the entry that this stage takes next, and for how many bytes it has room.
@@ -521,9 +522,10 @@ impl DigestCommits {
         self.drain(&Arc::clone(&self.reason));
     }
 
-    pub(crate) fn on_link_event(&mut self, event: LinkEvent) {
+    /// Handles an event of the link to the state machine.
+    pub fn on_link_event(&mut self, event: LinkEvent) {
         let (event, detail) = match event {
-            LinkEvent::Released(event, detail) => (event, detail),
+            LinkEvent::Machine(event, detail) => (event, detail),
             LinkEvent::Answer(answer) => return self.on_answer(answer),
             LinkEvent::AttemptEnded => return self.reviews.note_attempt(),
         };
@@ -545,7 +547,7 @@ impl DigestCommits {
         match event {
             MachineEvent::Attached { attachment, applied, name, version } => {
                 self.can = Capabilities::of(&name, &version);
-                self.levels.note_machine(self.once.usable_level(self.can));
+                self.levels.note_machine(self.can.level);
                 self.detach("attaching");
                 self.checks.results.note_attached(self.can.has_tables);
                 self.machine_name = name;

@@ -96,7 +96,7 @@ impl DigestEntries {
     ///
     /// With `is_in_bulk`, a follower takes entries only once a tick, unless there are many. No caller waits for them, so
     /// its state machine need not wake up for each batch.
-    pub(crate) fn run_second_stage(
+    pub fn run_second_stage(
         &mut self,
         link: &mut Vec<LinkEvent>,
         events: &mut Vec<CommitsEvent>,
@@ -176,8 +176,8 @@ impl DigestEntries {
     }
 
     /// Removes the oldest call for the state machine.
-    pub(crate) fn next_link_call(&mut self) -> Option<LinkCall> {
-        self.commits.calls.pop_front()
+    pub fn next_link_call(&mut self) -> Option<LinkCall> {
+        self.commits.next_link_call()
     }
 
     /// Tells the core that the state machine has started or stopped working.

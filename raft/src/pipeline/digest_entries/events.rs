@@ -9,6 +9,7 @@ use protocol::client::health::Comparison;
 use protocol::client::operator::Plea;
 use protocol::compat::Worded;
 use protocol::internal::brakes::Brakes;
+use protocol::internal::lineage::Change;
 use protocol::internal::lineage::{Lineage, Succession};
 use protocol::machine::agenda::{Agenda, Position};
 use protocol::machine::surroundings::Surroundings;
@@ -68,12 +69,19 @@ impl Signed {
         Self { caller: Some(caller), content: Content::Command(submission) }
     }
 
+    /// Returns the entry for this change, which names no caller and for which nobody waits.
+    pub fn lineage(change: Change, timeout_ticks: u64) -> Self {
+        let (reply, _) = tokio::sync::oneshot::channel();
+        let entry = Box::new(Tagged::Lineage(change));
+        Self { caller: None, content: Content::Tagged(entry, timeout_ticks, reply) }
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         if let Content::Command(submission) = &self.content { submission.body.len() } else { 0 }
     }
 }
 
-/// An event for this stage. Released programs match on it, so a new one is an [`ExtraEvent`].
+/// An event for this stage. Further ones are [`ExtraEvent`]s.
 #[derive(Debug)]
 pub enum EntriesEvent {
     /// A tick of time has passed.
@@ -233,7 +241,7 @@ pub enum EntriesEvent {
     LacksRoom(Option<String>),
 }
 
-/// An event that came after [`EntriesEvent`] was released.
+/// An event for this stage that has a queue of its own, beside that of the [`EntriesEvent`]s.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum ExtraEvent {

@@ -36,7 +36,6 @@ use tokio::time::{Instant, timeout};
 pub use self::known::KnownMachine;
 pub(crate) use self::ping::while_alive;
 pub use self::restore::{SnapshotPieces, SnapshotSource, SourceError};
-pub use crate::released::link::{record, run};
 
 use crate::backoff::Backoff;
 use crate::consensus::{Index, LogId, NodeId, Term};
@@ -276,7 +275,7 @@ impl Link {
         self.known.send_replace(known);
         let (name, version) = (info.name, info.version);
         let event = MachineEvent::Attached { attachment, applied, name, version };
-        self.send(LinkEvent::Released(event, detail)).await?;
+        self.send(LinkEvent::Machine(event, detail)).await?;
         Ok(connection)
     }
 
@@ -472,7 +471,7 @@ async fn apply(
         Box::pin(complete(&client, &again, limit, &mut applied.results)).await;
     }
     let event = MachineEvent::Applied { results: applied.results };
-    Ok(LinkEvent::Released(event, Detail::Traces(traces)))
+    Ok(LinkEvent::Machine(event, Detail::Traces(traces)))
 }
 
 /// Whether an answer may lack results that did not fit into it.
@@ -557,7 +556,7 @@ async fn review(client: StateMachineServiceClient, request: Query) -> CallResult
         Ok(Ok(result)) => match Queues::with_report(&result) {
             Some((report, queues)) => {
                 let detail = queues.map_or(Detail::None, Detail::Queues);
-                return Ok(LinkEvent::Released(MachineEvent::Reviewed(Box::new(report)), detail));
+                return Ok(LinkEvent::Machine(MachineEvent::Reviewed(Box::new(report)), detail));
             }
             None => "reported an invalid agenda".to_owned(),
         },
@@ -589,7 +588,7 @@ async fn ask(
 
 async fn ask_many(client: StateMachineServiceClient, call: u64, queries: Queries) -> CallResult {
     let request = MachineRequest::ReadMany(queries).into_query();
-    if let LinkEvent::Released(MachineEvent::Answered { result, .. }, _) =
+    if let LinkEvent::Machine(MachineEvent::Answered { result, .. }, _) =
         ask(client, call, request, QUERY_TIMEOUT).await?
         && let Some(Answers(results)) = Answers::of(&result).filter(|some| !some.0.is_empty())
     {

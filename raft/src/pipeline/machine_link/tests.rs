@@ -6,12 +6,12 @@ use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, Entry
 use protocol::machine::snapshot::SnapshotReader;
 use protocol::machine::versions::{Offer, Report, Version};
 use protocol::wire::Listener;
+use state_machine::Program;
 use state_machine::attachment::MemoryAttachment;
-use state_machine::bindings::process::CommandLine;
-use state_machine::bindings::program::Program;
 use state_machine::host::Host;
 use state_machine::kv::{Kv, MemoryEngine};
 use state_machine::machine;
+use state_machine::program::CommandLine;
 use state_machine::register::Register;
 use state_machine::server;
 use state_machine::worker::{self, MachineHandle, SyncPolicy};
@@ -135,7 +135,7 @@ impl World {
 
     async fn hear(&mut self) -> MachineEvent {
         let event = timeout(TIMEOUT, self.told.recv()).await;
-        let Ok(Some(LinkEvent::Released(event, _))) = event else { panic!("{event:?}") };
+        let Ok(Some(LinkEvent::Machine(event, _))) = event else { panic!("{event:?}") };
         event
     }
 
@@ -256,7 +256,7 @@ async fn only_a_machine_that_announces_the_call_tells_its_agenda_with_a_batch() 
         let request = Apply { boot: 3, first_index, entries: batch(b"no command of the store") };
         let answer =
             apply(client.clone(), request, TIMEOUT, known.clone()).await.map(|it| match it {
-                LinkEvent::Released(event, _) => event,
+                LinkEvent::Machine(event, _) => event,
                 other @ (LinkEvent::Answer(_) | LinkEvent::AttemptEnded) => panic!("{other:?}"),
             });
         (format!("{answer:?}"), known.borrow().agenda.as_ref().map(|(index, _)| *index))
@@ -360,7 +360,7 @@ async fn unreachable_machine_is_reported_with_its_socket() {
     let World { listener, mut told, calls: _calls, .. } = World::new(LAST, Disk::Gone).await;
     drop(listener);
     let event = timeout(TIMEOUT, told.recv()).await.unwrap();
-    let Some(LinkEvent::Released(MachineEvent::Detached { reason, .. }, _)) = event else {
+    let Some(LinkEvent::Machine(MachineEvent::Detached { reason, .. }, _)) = event else {
         panic!("{event:?}")
     };
     assert!(reason.starts_with("cannot connect to unix:"), "{reason}");

@@ -89,13 +89,8 @@ pub struct Snapshotter {
 }
 
 impl Snapshotter {
-    /// Runs until the process ends.
-    pub async fn run(self) {
-        self.run_with(watch::channel(false).1, Arc::default()).await;
-    }
-
-    /// `is_urgent` becomes true when the stop of the process waits for a snapshot.
-    pub(crate) async fn run_with(
+    /// Runs until the process ends. `is_urgent` becomes true when the stop of the process waits for a snapshot.
+    pub(crate) async fn run(
         mut self,
         is_urgent: watch::Receiver<bool>,
         relabelling: Arc<Relabelling>,

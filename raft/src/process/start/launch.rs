@@ -124,8 +124,6 @@ impl Launch {
             senders,
             keep_trailing_bytes: config.keep_trailing_bytes,
             commits: ends.commits,
-            // This field is released. The calls go through the extras.
-            calls: mpsc::channel(1).0,
             status: ends.status,
             leader: ends.leader,
             committed: ends.committed,
@@ -133,7 +131,7 @@ impl Launch {
             metrics: Arc::clone(metrics),
         };
         let reports = Arc::clone(&self.handles.reports);
-        self.tasks.spawn(pipeline.run_with(ends.extras, reports, ending, common.stopping.clone()))
+        self.tasks.spawn(pipeline.run(ends.extras, reports, ending, common.stopping.clone()))
     }
 
     pub(super) fn stop_and_leave(
@@ -179,7 +177,7 @@ impl Launch {
             bytes_per_s: config.snapshot_bytes_per_s,
             metrics: Arc::clone(metrics),
         };
-        self.tasks.spawn(snapshotter.run_with(urgency, ends.relabelling));
+        self.tasks.spawn(snapshotter.run(urgency, ends.relabelling));
 
         let last_snapshot = LastSnapshot {
             drained,
@@ -302,16 +300,16 @@ impl Launch {
 
         let connections =
             http::Connections::new(common.stopping.clone()).with_head_timeout(idle_timeout);
-        tasks.spawn(http::run_with(
+        tasks.spawn(http::run(
             listeners.http,
             Arc::clone(handles),
             limits.http,
             connections.clone(),
         ));
         if let Some(local) = listeners.local {
-            tasks.spawn(rpc::run_with(local, Arc::clone(handles), limits));
+            tasks.spawn(rpc::run(local, Arc::clone(handles), limits));
         }
-        tasks.spawn(rpc::run_with(listeners.raft, Arc::clone(handles), limits));
+        tasks.spawn(rpc::run(listeners.raft, Arc::clone(handles), limits));
         connections
     }
 

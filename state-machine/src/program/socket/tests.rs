@@ -11,8 +11,9 @@ use tempfile::TempDir;
 use super::super::counter;
 use super::*;
 use crate::attachment::Attachment;
-use crate::bindings::program::{Conversation, Program};
 use crate::machine::Machine;
+use crate::own_state::Program;
+use crate::program::Conversation;
 use crate::test_support::{done, entries};
 
 const LIMIT: Duration = Duration::from_secs(20);

@@ -8,7 +8,6 @@ use anyhow::Result;
 use bucket::Keys;
 use protocol::client::archive::Point;
 use protocol::wall_clock_ms;
-use raft::internal::backups_in;
 
 use super::backups::INTERVAL;
 use super::{Archiver, DEFAULT_EVERY};
@@ -147,9 +146,7 @@ impl<'a> BackupLoop<'a> {
 
         let files = self.archiver.target.files();
         // After a wrong clock, the one that is sorted last need not be the one that was made last.
-        let ages = backups_in(&files)
-            .into_iter()
-            .map(|name| wall_clock_ms().abs_diff(name.point().time_ms));
+        let ages = files.backups().map(|name| wall_clock_ms().abs_diff(name.point().time_ms));
         let is_old = ages.min().is_none_or(|age_ms| Duration::from_millis(age_ms) >= self.every);
         let restores_to = files.spans().last().map(|(_, last)| last.index);
         has_lost_key || is_old || restores_to != files.end()

@@ -27,7 +27,7 @@ pub(super) fn connect(save: &Save, from: u64) -> Result<(Link, Collected)> {
     let mut reasons = vec!["no node sends its entries".to_owned()];
     for endpoint in source.by_progress()? {
         match Link::connect(&endpoint, source.credentials())
-            .map(|link| raft::internal::link_of_node(link, save.of_node))
+            .map(|link| link.of_node(save.of_node))
             .and_then(|link| Ok((link.entries(from)?, link)))
         {
             // A node that is behind has nothing to add, although it has deleted nothing.

@@ -27,7 +27,6 @@ use protocol::compat::Capabilities;
 use protocol::machine::versions::Version;
 use protocol::wall_clock_ms;
 use raft::archive::{Catalogue, Link, Origin};
-use raft::internal::backups_in;
 
 pub(super) use self::ending::Ending;
 pub(crate) use self::ending::LAST_UPLOAD;
@@ -250,8 +249,7 @@ impl Archiver {
         let Some(prefix) = self.target.prefix() else { return Ok(()) };
         neighbours.look(prefix, &format!("{:032x}", self.cluster))?;
 
-        let first_backup =
-            backups_in(&self.target.files()).first().map(|name| name.point().time_ms);
+        let first_backup = self.target.files().backups().next().map(|name| name.point().time_ms);
         let mut progress = self.progress();
         progress.others = neighbours.ids();
         progress.rivals = neighbours.rivals(first_backup.unwrap_or_else(wall_clock_ms));

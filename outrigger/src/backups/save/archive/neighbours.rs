@@ -6,7 +6,6 @@ use anyhow::{Result, anyhow};
 use bucket::Bucket;
 use protocol::wall_clock_ms;
 use raft::archive::Catalogue;
-use raft::internal::backups_in;
 
 use crate::backups::places;
 use crate::backups::succession::STOPPED;
@@ -37,7 +36,7 @@ impl Neighbour {
         listed.map_err(|error| anyhow!("cannot list {}: {error}", folder.address()))?;
 
         self.has_stopped = has_stopped;
-        for name in files.entries().chain(&backups_in(&files)) {
+        for name in files.entries().chain(files.backups()) {
             self.written_ms = self.written_ms.max(name.point().time_ms);
             self.last_file = self.last_file.take().max(Some(name.to_string()));
         }

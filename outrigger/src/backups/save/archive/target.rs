@@ -10,7 +10,6 @@ use anyhow::{Result, anyhow, ensure};
 use bucket::Bucket;
 use protocol::internal::empty_in_steps;
 use raft::archive::{Archive, Catalogue, Name, NewFile};
-use raft::internal::{backups_in, take_before};
 use tempfile::{NamedTempFile, TempDir};
 
 use super::retention::Rule;
@@ -166,10 +165,10 @@ impl Target {
             Catalogue::of(&self.directory).unwrap_or_default().take_unneeded(u64::MAX)
         } else {
             let mut files = self.files();
-            let backups = backups_in(&files);
+            let backups: Vec<_> = files.backups().copied().collect();
             let points: Vec<_> = backups.iter().map(Name::point).collect();
             let oldest = rule.oldest_needed(&points);
-            oldest.map(|at| take_before(&mut files, backups[at])).unwrap_or_default()
+            oldest.map(|at| files.take_before(backups[at])).unwrap_or_default()
         };
         if let Way::Bucket(_, folder) = &self.way {
             let deleted = folder.delete(unneeded.iter().map(ToString::to_string));

@@ -6,7 +6,6 @@ use anyhow::{Result, anyhow, ensure};
 use bucket::Bucket;
 use protocol::client::operator::Request;
 use protocol::internal::lineage::{LEVEL, Lineage};
-use raft::internal::backups_in;
 
 use super::retention::{self, CLAIM};
 use super::{Archiver, NEIGHBOUR_INTERVAL, NOTE_INTERVAL};
@@ -126,7 +125,8 @@ impl Archiver {
     /// The listing shows what is left, and the loop of the backups then makes a new one. Returns whether one is lost.
     fn look_for_backup(&self, folder: &Bucket) -> Result<bool> {
         let is_listed = self.progress().is_listed;
-        let Some(name) = backups_in(&self.target.files()).pop().filter(|_| is_listed) else {
+        let newest = self.target.files().backups().next_back().copied();
+        let Some(name) = newest.filter(|_| is_listed) else {
             return Ok(false);
         };
         let place = folder.address();

@@ -18,9 +18,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use protocol::compat::Capabilities;
 use protocol::internal::orders::{Order, Unfit};
-use protocol::level::{Level, SOUND_TABLES};
 use protocol::machine::CommandResult;
 use protocol::machine::versions::Version;
 
@@ -50,17 +48,9 @@ pub(in crate::pipeline) struct Once {
     knows_of_failure: bool,
     /// The repetition that was in flight when the connection ended. The tables may have applied it.
     unconfirmed: Vec<(Sent, CommandResult)>,
-    /// Whether the link is that of a released program. It keeps tables at the last level that needs no orders.
-    pub(super) lacks_orders: bool,
 }
 
 impl Once {
-    /// Returns the highest level at which this stage can drive such a state machine.
-    pub(super) fn usable_level(&self, can: Capabilities) -> Option<Level> {
-        can.level
-            .map(|it| if can.has_tables && self.lacks_orders { it.min(SOUND_TABLES) } else { it })
-    }
-
     /// Returns the order that runs the next batch, if one is due.
     pub(super) fn next_run(
         &mut self,
