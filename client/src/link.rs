@@ -17,11 +17,9 @@ use protocol::client::recent::{RecentAnswer, RecentQuery};
 use protocol::client::{
     ClientServiceClient, ClientServiceRequest, ClientServiceResponse, QueryError, SubmitError,
 };
-use protocol::wire::{
-    self, ConnectError, Credentials, Endpoint, Hello, HelloError, HelloRefusal, Service,
-};
+use protocol::wire::{ConnectError, Credentials, Endpoint, Hello};
+use tarpc::client::RpcError;
 use tarpc::client::stub::Stub;
-use tarpc::client::{Channel, RpcError};
 use tarpc::context::Context;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{timeout, timeout_at};
@@ -47,9 +45,7 @@ pub(crate) struct NodeClient(Arc<Calls>);
 #[derive(Debug)]
 struct Calls {
     service: ClientServiceClient<Link>,
-    /// `None` for a release without batches.
-    queue: Option<Arc<Queue>>,
-    has_recent_queries: bool,
+    queue: Arc<Queue>,
 }
 
 impl Deref for NodeClient {
@@ -61,25 +57,20 @@ impl Deref for NodeClient {
 }
 
 impl NodeClient {
-    fn new(link: Link, theirs: &Hello) -> Self {
-        let queue = match &link {
-            Link::Batched(queue) => Some(Arc::clone(queue)),
-            Link::Single(_) => None,
-        };
-        let has_recent_queries = theirs.versions.1 >= batch::RECENT_VERSION;
-        Self(Arc::new(Calls { queue, has_recent_queries, service: link.into() }))
+    fn new(link: Link) -> Self {
+        Self(Arc::new(Calls { queue: Arc::clone(&link.0), service: link.into() }))
     }
 
     /// Whether the node has lately shown that it will answer: it has completed a request that needs
     /// a majority, or has said that it leads.
     pub(crate) fn is_at_work(&self, within: Duration) -> bool {
-        let worked = self.0.queue.as_ref().and_then(|queue| lock(&queue.open).worked);
+        let worked = lock(&self.0.queue.open).worked;
         worked.is_some_and(|at| at.elapsed() < within)
     }
 
     /// Asks the node whether it leads, unless that was done within `pause`.
     pub(crate) fn probe(&self, pause: Duration) {
-        let Some(queue) = &self.0.queue else { return };
+        let queue = &self.0.queue;
         let mut open = lock(&queue.open);
         if open.probe.as_ref().is_none_or(|(at, _)| at.elapsed() >= pause) {
             let (answer, answered) = oneshot::channel();
@@ -90,16 +81,12 @@ impl NodeClient {
         }
     }
 
-    /// An earlier release gets a linearizable read instead.
     pub(crate) async fn recent_query(
         &self,
         context: Context,
         request: RecentQuery,
     ) -> Result<Result<RecentAnswer, QueryError>, RpcError> {
-        let Some(queue) = self.0.queue.as_ref().filter(|_| self.0.has_recent_queries) else {
-            return Ok(self.query(context, request.linearizable()).await?.map(RecentAnswer::from));
-        };
-        match queue.call(context.deadline, Request::Recent(request), None).await? {
+        match self.0.queue.call(context.deadline, Request::Recent(request), None).await? {
             Reply::RecentQuery { response, .. } => Ok(response),
             Reply::Client { .. } | _ => Err(RpcError::Shutdown),
         }
@@ -107,14 +94,10 @@ impl NodeClient {
 }
 
 #[derive(Debug)]
-pub(crate) enum Link {
-    Batched(Arc<Queue>),
-    /// To a release without batches.
-    Single(Channel<ClientServiceRequest, ClientServiceResponse>),
-}
+pub(crate) struct Link(Arc<Queue>);
 
 #[derive(Debug)]
-pub(crate) struct Queue {
+struct Queue {
     calls: mpsc::Sender<Queued>,
     window: Arc<Semaphore>,
     open: Arc<Mutex<Open>>,
@@ -184,23 +167,13 @@ pub(crate) async fn connect(
     cluster: u128,
     limit: Duration,
 ) -> Option<Result<(NodeClient, Hello), ConnectError>> {
-    let batched =
+    let connected =
         timeout(limit, batch::connect(endpoint, credentials, cluster, limit)).await.ok()?;
-    Some(match batched {
-        Ok((sender, receiver, theirs)) => {
-            Ok((NodeClient::new(Link::start(sender, receiver), &theirs), theirs))
-        }
-        Err(ConnectError::Hello {
-            source: HelloError::RefusedByPeer { refusal: HelloRefusal::Version, .. },
-            ..
-        }) => {
-            let hello = Hello::new(Service::Client, cluster, 0, 0);
-            let single = wire::connect(endpoint, credentials, hello, limit, tarpc::client::new);
-            let single = timeout(limit, single).await.ok()?;
-            single.map(|old| (NodeClient::new(Link::Single(old.client), &old.theirs), old.theirs))
-        }
-        Err(error) => Err(error),
-    })
+    Some(
+        connected.map(|(sender, receiver, theirs)| {
+            (NodeClient::new(Link::start(sender, receiver)), theirs)
+        }),
+    )
 }
 
 impl Link {
@@ -217,7 +190,7 @@ impl Link {
                 _ = unused => {}
             }
         });
-        Self::Batched(Arc::new(Queue { calls, window, open, _is_used: is_used }))
+        Self(Arc::new(Queue { calls, window, open, _is_used: is_used }))
     }
 }
 
@@ -235,11 +208,7 @@ impl Stub for Link {
     type Resp = ClientServiceResponse;
 
     async fn call(&self, context: Context, request: Self::Req) -> Result<Self::Resp, RpcError> {
-        let queue = match self {
-            Self::Batched(queue) => queue,
-            // Boxed, so that it does not make the future of every call large.
-            Self::Single(channel) => return Box::pin(channel.call(context, request)).await,
-        };
+        let queue = &self.0;
         let mut window = None;
         if let ClientServiceRequest::Submit { request } = &request
             && request.command.len() >= LARGE_BYTES

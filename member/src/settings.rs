@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::builder::BoolishValueParser;
 use protocol::keys::{KEY_FILE, KeyFile};
 use protocol::member::{MAX_ADDRESS_BYTES, MAX_SEEDS, check_text};
-use protocol::settings::{Common, DaemonSettings, Retired, SettingError, Sources, within};
+use protocol::settings::{Common, DaemonSettings, SettingError, Sources, within};
 use serde::Serialize;
 
 use crate::seeds::Seed;
@@ -16,8 +16,6 @@ use crate::swim::member::MAX_NAME_BYTES;
 
 /// Offset of the highest port of the node, which is the raft port.
 const LAST_OFFSET: u16 = 4;
-
-const USE_CLUSTER_KEY: &str = "the cluster key encrypts gossip; see --key-file";
 
 /// All settings that a flag, variable or file can set.
 #[derive(Debug, clap::Parser, Serialize)]
@@ -116,23 +114,6 @@ pub struct Config {
 
 impl DaemonSettings for Flags {
     type Config = Config;
-    const RETIRED: &'static [Retired] = &[
-        Retired {
-            flag: "gossip-key",
-            variable: Some("OUTRIGGER_GOSSIP_KEY"),
-            advice: USE_CLUSTER_KEY,
-        },
-        Retired {
-            flag: "gossip-key-file",
-            variable: Some("OUTRIGGER_GOSSIP_KEY_FILE"),
-            advice: USE_CLUSTER_KEY,
-        },
-        Retired {
-            flag: "leave-on-terminate",
-            variable: None,
-            advice: "set it for raft, which makes member leave, too",
-        },
-    ];
 
     fn common(&self) -> &Common {
         &self.common

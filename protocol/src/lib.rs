@@ -9,7 +9,7 @@
 //! | [`kv`] | commands and answers of the key-value store |
 //! | [`etcd`] | revisions, leases and history of that store, in the messages of etcd's API |
 //! | [`level`] | which entries, formats and rules a cluster uses |
-//! | `compat` | what the texts in released messages mean |
+//! | `compat` | what the texts in messages mean |
 //! | `internal` | what only Outrigger's own crates need: the orders from `raft` to tables |
 //! | `release` | the number of this release, and its commit |
 //! | [`keys`] | the key that all nodes of a cluster share |

@@ -6,7 +6,7 @@
 //!
 //! A token with a name has further claims after its code, and its code has another purpose. So a
 //! release that knows no limits refuses it, also with those claims cut off. The same holds for the role
-//! `monitor`. [`Role`] is released and cannot grow, so that is a named token for reading, with a last byte
+//! `monitor`. [`Role`] has no such variant: that is a named token for reading, with a last byte
 //! and a purpose of its own.
 
 mod limits;

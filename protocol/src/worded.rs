@@ -1,5 +1,5 @@
-//! The mark for released errors that are sentences. All layers have some; `compat` exports it.
+//! The mark for errors that are sentences. All layers have some; `compat` exports it.
 
-/// The result of a released call or function whose error is a sentence. Show it, and decide nothing
+/// The result of a call or function whose error is a sentence. Show it, and decide nothing
 /// by it. New code has error types.
 pub type Worded<T> = Result<T, String>;

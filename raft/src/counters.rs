@@ -2,7 +2,7 @@
 //! pipeline stages report other values themselves.
 //!
 //! A channel, a queue or other state that tasks share is no metric, and belongs in `reports`. Only the
-//! public fields are exceptions, because they are released.
+//! public fields are exceptions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

@@ -63,7 +63,7 @@ fn entry_kind(kind: Kind) -> EntryKind {
         Kind::CloseSession => EntryKind::CloseSession,
         Kind::Quarantine => EntryKind::Quarantine,
         Kind::Machine => EntryKind::Machine,
-        // Released clients cannot decode a new kind.
+        // Clients of 0.1.22 cannot decode a new kind.
         Kind::SetTime | Kind::Level | Kind::Switch | Kind::Event | Kind::Resume => EntryKind::Noop,
     }
 }

@@ -1,4 +1,4 @@
-//! What tables can do beyond [`Machine`](crate::machine::Machine), which is released and has no room for it.
+//! What tables can do beyond [`Machine`](crate::machine::Machine), which is the trait of users.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

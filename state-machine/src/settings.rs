@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::builder::BoolishValueParser;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, ValueEnum};
-use protocol::settings::{Common, DaemonSettings, Retired, SettingError, Sources, within};
+use protocol::settings::{Common, DaemonSettings, SettingError, Sources, within};
 use serde::Serialize;
 
 use crate::worker::SyncPolicy;
@@ -18,8 +18,6 @@ const DEFAULT_QUERY_WORKERS: usize = 8;
 const DEFAULT_GROWTH_MIB: u64 = 256;
 /// As many queries as `raft` sends at a time.
 pub(crate) const MAX_QUERY_WORKERS: usize = 16;
-const USE_SOCKET: &str =
-    "raft connects to machine.sock in the data directory; start it without --state-machine";
 
 /// Runs the replicated state machine of a node, in place of the program `state-machine`
 ///
@@ -152,7 +150,7 @@ pub struct Config {
     pub answer_timeout: Duration,
 }
 
-/// The settings for the processes of a program. [`Config`] is released, and cannot get them.
+/// The settings for the processes of a program.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProgramConfig {
     pub(crate) has_versions: bool,
@@ -174,11 +172,6 @@ impl ProgramConfig {
 
 impl DaemonSettings for ProcessFlags {
     type Config = ProcessConfig;
-    const RETIRED: &'static [Retired] = &[
-        Retired { flag: "bind", variable: None, advice: USE_SOCKET },
-        Retired { flag: "port-base", variable: None, advice: USE_SOCKET },
-        Retired { flag: "port", variable: Some("OUTRIGGER_MACHINE_PORT"), advice: USE_SOCKET },
-    ];
 
     fn common(&self) -> &Common {
         &self.common
@@ -199,7 +192,6 @@ impl DaemonSettings for ProcessFlags {
 
 impl DaemonSettings for Flags {
     type Config = Config;
-    const RETIRED: &'static [Retired] = ProcessFlags::RETIRED;
 
     fn common(&self) -> &Common {
         self.process.common()

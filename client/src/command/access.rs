@@ -34,7 +34,7 @@ const CALLS_LIMIT: Duration = Duration::from_secs(2);
 /// The name of a token with the role `monitor`, unless it gets another one.
 const MONITOR: &str = "monitor";
 
-/// The roles of the command line. [`Role`] is released, and cannot grow.
+/// The roles of the command line. [`Role`] has none for a monitor.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum RoleName {
     /// See only metrics and health, as Prometheus needs to
@@ -178,7 +178,7 @@ async fn warn_of_unknown_calls(
     }
 }
 
-/// Returns the certificates in hexadecimal. A node of an earlier release would take those with a flaw.
+/// Returns the certificates in hexadecimal. Those with a flaw are refused.
 fn authorities_in(file: &Path) -> Result<Vec<String>, CliError> {
     let all = pem::certificates(file);
     let all =

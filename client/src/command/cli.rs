@@ -298,32 +298,18 @@ pub(crate) struct Bench {
     /// Exit with 1 if the term changed during the load: there was an election
     #[arg(long)]
     pub(crate) watch_term: bool,
-    /// Has no effect
-    #[arg(long, hide = true)]
-    sessions: bool,
-    /// Has no effect
-    #[arg(long, hide = true)]
-    target: Option<String>,
 }
 
 impl Verb {
-    /// Returns a warning for each flag that has no effect. Released scripts may use it in this way.
-    pub(crate) fn warnings(&self) -> Vec<&'static str> {
-        if let Self::Kv(put) = self
-            && put.command.verb().cli.contains(&"put")
-        {
-            let is_ttl = |word: &str| word.split('=').next() == Some("--ttl");
-            let is_late = put.words.iter().skip(1).any(|word| word.to_str().is_some_and(is_ttl));
-            let text = "--ttl is stored as a part of the value. To delete the key later, write it \
-                        before the key";
-            return is_late.then_some(text).into_iter().collect();
-        }
-        let Self::Bench(bench) = self else { return Vec::new() };
-        let sessions =
-            bench.sessions.then_some("--sessions has no effect: only --bare has no sessions");
-        let target =
-            bench.target.as_ref().map(|_| "--target has no effect: requests go to the leader");
-        sessions.into_iter().chain(target).collect()
+    /// Returns a warning if a flag stands where it has no effect.
+    pub(crate) fn warning(&self) -> Option<&'static str> {
+        let Self::Kv(put) = self else { return None };
+        let is_ttl = |word: &str| word.split('=').next() == Some("--ttl");
+        let is_late = put.command.verb().cli.contains(&"put")
+            && put.words.iter().skip(1).any(|word| word.to_str().is_some_and(is_ttl));
+        is_late.then_some(
+            "--ttl is stored as a part of the value. To delete the key later, write it before the key",
+        )
     }
 
     /// Whether the command needs more rights than reading and writing.

@@ -131,7 +131,7 @@ pub(super) async fn run(
     };
     json["effects"] = answer.effects.iter().map(|effect| to_json(effect, &whole)).collect();
 
-    // An older node knows neither, and only an admin may read the second.
+    // The list is useful without these two, and only an admin may read the second.
     let brakes = super::brakes::state(client).await.unwrap_or_default();
     let is_after_restore = answer.status.is_held && request == EffectsRequest::List;
     let later =

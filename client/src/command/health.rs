@@ -25,10 +25,9 @@ const LIMIT: Duration = Duration::from_secs(2);
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Said of a node that tells its status, but not its health.
-pub(crate) const UNKNOWN: &str =
-    "the node does not say whether writes work; it may be an older version";
+pub(crate) const UNKNOWN: &str = "the node does not say whether writes work";
 
-/// What a node says about itself. Older nodes say no more than their status.
+/// What a node says about itself. A part is missing if the node has not told it in time.
 #[derive(Default)]
 pub(crate) struct Details {
     pub(crate) status: NodeStatus,
@@ -55,7 +54,7 @@ pub(crate) async fn probe(client: &Client, is_local: bool) -> Result<()> {
     let (options, began) = (client.options(), Instant::now());
     let status = tokio::select! {
         Some(status) = status_for_health_checks(options) => Ok(status),
-        // Older nodes only answer this.
+        // This one also says why a node does not answer.
         status = client.status() => status,
     };
     // The advice of this error is for a whole cluster.
@@ -129,7 +128,7 @@ pub(crate) async fn repeat(
 /// Gets an answer also from a node that accepts no more clients.
 async fn status_for_health_checks(options: &Options) -> Option<NodeStatus> {
     let (endpoint, credentials) = (options.endpoints.first()?, options.credentials.as_ref());
-    let node = contract::connect(endpoint, credentials, LIMIT).await.ok()?;
+    let node = contract::connect_monitor(endpoint, credentials, LIMIT).await.ok()?;
     node.client.node_status(tarpc::context::current()).await.ok()
 }
 
@@ -142,7 +141,6 @@ pub(crate) async fn ask(options: &Options, endpoints: &[Endpoint], status: NodeS
         let level = node.client.level(tarpc::context::current()).await.ok();
         let program = node.client.program(tarpc::context::current()).await.ok();
         let effects = node.client.effects_status(tarpc::context::current()).await.ok().flatten();
-        // The newest call is the last: an older node ends the connection at it.
         let backups = node.client.report(tarpc::context::current(), Topic::Backups).await.ok();
         let backups = backups.and_then(|json| serde_json::from_slice(&json).ok());
         let (status, health) = (status.clone(), Some(health));

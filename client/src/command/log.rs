@@ -223,7 +223,7 @@ impl Log {
 
 type ByIndex = BTreeMap<u64, String>;
 
-/// Returns the words and the callers of the entries before `end`. Nodes of early releases have neither.
+/// Returns the words and the callers of the entries before `end`.
 async fn describe(
     client: &Client,
     node: &mut Option<Operator>,
@@ -231,13 +231,13 @@ async fn describe(
     end: u64,
 ) -> Result<(ByIndex, ByIndex), CliError> {
     let (mut words, mut callers) = (ByIndex::new(), ByIndex::new());
-    let (mut others, mut failure) = (connections(client), CallError::OlderRelease);
+    let mut others = connections(client);
+    let mut failure = CallError::NoAnswer("no node answers".to_owned());
     while from < end {
         let connected = match node.take() {
             Some(node) => Ok(node),
             None => match others.next().await {
                 Some(connected) => connected,
-                None if failure == CallError::OlderRelease => break,
                 None => {
                     return Err(CliError::Log(anyhow!(
                         "cannot get the callers from entry {from} on: {failure}"
@@ -257,7 +257,6 @@ async fn describe(
                 callers.extend(described.callers);
                 (*node, from) = (Some(connected), described.next);
             }
-            Err(CallError::OlderRelease) => return Ok((words, callers)),
             Err(error) => failure = error,
         }
     }

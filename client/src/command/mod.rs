@@ -89,7 +89,7 @@ pub fn main_with(
         .with_ansi(io::stderr().is_terminal())
         .with_writer(io::stderr)
         .init();
-    cli.verb.warnings().into_iter().for_each(warn);
+    cli.verb.warning().into_iter().for_each(warn);
     let format = cli.common.output;
     let finish = |outcome: Result<output::Report, CliError>| match outcome {
         Ok(report) if report.is_silent => ExitCode::from(report.exit_code),

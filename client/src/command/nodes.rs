@@ -46,7 +46,7 @@ pub(super) async fn elected(client: &Client) -> Result<(Endpoint, NodeStatus), C
     }
 }
 
-/// Makes a call that an older release may lack.
+/// Makes a call to one node.
 pub(super) async fn call<T, E: Display>(
     options: &Options,
     (endpoint, NodeStatus { name, .. }): &(Endpoint, NodeStatus),
@@ -55,7 +55,7 @@ pub(super) async fn call<T, E: Display>(
     let node = connect_monitor(endpoint, options.credentials.as_ref(), options.timeout);
     match async { anyhow::Ok(call(&node.await?.client).await?) }.await {
         Ok(answer) => answer.map_err(|reason| anyhow!("{reason}")),
-        Err(error) => bail!("{name} does not answer, or has an older release ({error})"),
+        Err(error) => bail!("{name} does not answer ({error})"),
     }
 }
 
@@ -70,7 +70,7 @@ pub(super) async fn report<T: DeserializeOwned>(
         let is_ours = [0, node.theirs.cluster].contains(&options.cluster);
         ensure!(is_ours, "it belongs to another cluster");
         let json = node.client.report(tarpc::context::current(), topic).await;
-        let json = json.map_err(|error| anyhow!("it stops, or has an older release ({error})"))?;
+        let json = json.map_err(|error| anyhow!("it stops ({error})"))?;
         Ok(serde_json::from_slice(&json)?)
     };
     timeout(REPORT_LIMIT, asking).await.unwrap_or_else(|_elapsed| bail!("no answer in time"))

@@ -141,7 +141,7 @@ impl Sql {
             }
         }
         let leader = super::own_tables::elected(client).await?;
-        // An older node does not know this call.
+        // The write follows a change of the leader, so it must not fail with this note.
         let note = Request::NoteUser { user: this_user(), what: "`sql --write`".to_owned() };
         drop(leader.call::<Value>(&note, limit).await);
         let rows: Rows =
@@ -207,12 +207,7 @@ async fn read(client: &Client, script: &str, style: Style) -> Result<Report, Cli
     for number in 0.. {
         let page = ask(Some(number)).await.inspect_err(|_| printer.break_off())?;
         let Some((&first @ (MORE_PAGES | LAST_PAGE), more)) = page.split_first() else {
-            // An earlier release sends all rows at once.
-            return printed(
-                serde_json::from_slice::<Rows>(&page)
-                    .map_err(|_other| refused(NO_TABLES))?
-                    .print(style),
-            );
+            return Err(refused(NO_TABLES));
         };
         text.extend_from_slice(more);
         let end = text.iter().rposition(|it| *it == b'\n').map_or(0, |at| at + 1);

@@ -9,7 +9,7 @@ use protocol::client::operation::{Operate, OperationError, OperationOutcome};
 use protocol::client::{
     Answer, ChangeSession, ClientService, JoinResponse, LeaderHint, LogFilter, MemberStatus,
     NodeStatus, OpenSession, Outcome, Query, QueryError, SessionChange, SessionOpened, Submit,
-    SubmitError, Submitted, Watch, WatchError, WatchResponse, batch, serve,
+    SubmitError, Submitted, Watch, WatchError, WatchResponse, batch,
 };
 use protocol::token::{Denied, Role};
 use protocol::wire::{Hello, Listener, Service};
@@ -44,7 +44,6 @@ pub(crate) struct Fake {
 /// What the node will answer, and what it was asked. When a queue is empty, requests succeed.
 #[derive(Default)]
 pub(crate) struct State {
-    pub(crate) lacks_batches: bool,
     /// This many of the first connections are never read after their hello.
     pub(crate) deaf_connections: u64,
     steps: VecDeque<Step>,
@@ -150,23 +149,16 @@ async fn listen(listener: Listener, cluster: u128, state: Arc<Mutex<State>>) {
         let closed = Arc::clone(&connection.closed);
         connections.spawn(async move {
             let mut hello = Hello::new(Service::Client, cluster, 1, 1);
-            let is_old = connection.state.lock().unwrap().lacks_batches;
-            hello.versions.1 = if is_old { hello.versions.1 } else { batch::VERSION };
-            let Ok(theirs) = hello.answer(&mut io, |_| Ok(())).await else { return };
-            assert_eq!(theirs.versions.0 < batch::VERSION, is_old);
+            hello.versions.1 = batch::VERSION;
+            if hello.answer(&mut io, |_| Ok(())).await.is_err() {
+                return;
+            }
             connection.state.lock().unwrap().connections += 1;
             if connection.state.lock().unwrap().is_deaf() {
                 std::future::pending::<()>().await;
             }
-            let serving = async {
-                if is_old {
-                    serve(io, connection).await
-                } else {
-                    batch::serve(io, connection.serve()).await
-                }
-            };
             tokio::select! {
-                _ = serving => {}
+                _ = batch::serve(io, connection.serve()) => {}
                 () = closed.notified() => {}
             }
         });

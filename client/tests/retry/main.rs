@@ -151,22 +151,6 @@ async fn command_keeps_number_after_reconnect() {
     assert_eq!(node.state().connections, 2);
 }
 
-#[tokio::test]
-async fn node_of_a_release_without_batches_gets_single_calls() {
-    let node = Fake::with(|state| state.lacks_batches = true).await.then([Step::Break]);
-    submitted(&client(&[&node])).await;
-    assert_eq!(node.command_ids().len(), 2, "it is repeated on a new connection");
-}
-
-#[tokio::test]
-async fn node_of_a_release_without_recent_reads_gets_a_linearizable_one() {
-    for lacks_batches in [false, true] {
-        let node = Fake::with(|state| state.lacks_batches = lacks_batches).await;
-        let read = client(&[&node]).query_recent(command(), Duration::MAX).await.unwrap();
-        assert_eq!((read.answer.result, read.stale), (command(), Duration::ZERO));
-    }
-}
-
 /// Found by review.
 #[tokio::test]
 async fn watch_leaves_a_silent_connection_after_the_hedging_delay() {

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use clap::{Arg, Command, CommandFactory};
-use protocol::settings::{DaemonSettings, NODE_FILE_VARIABLE, SUPERVISOR_VARIABLE, environment};
+use protocol::settings::{NODE_FILE_VARIABLE, SUPERVISOR_VARIABLE, environment};
 use protocol::spelling::nearest;
 
 /// Returns all commands of `outrigger`. Called only if needed, because it is slow.
@@ -87,9 +87,5 @@ fn known(definition: Definition) -> Vec<String> {
     let (processes, own) = (processes(), definition());
     let commands = processes.iter().chain(own.get_subcommands());
     let flags = commands.flat_map(Command::get_arguments).filter_map(|arg| arg.get_env()?.to_str());
-    // Their processes warn of these.
-    let retired =
-        member::settings::Flags::RETIRED.iter().chain(state_machine::settings::Flags::RETIRED);
-    let others = retired.filter_map(|old| old.variable).chain(WITHOUT_FLAG.iter().copied());
-    flags.map(str::to_owned).chain(others.map(str::to_owned)).collect()
+    flags.chain(WITHOUT_FLAG.iter().copied()).map(str::to_owned).collect()
 }

@@ -179,7 +179,6 @@ pub(crate) enum Bootstrap {
     #[default]
     Never,
     /// If it finds no existing cluster
-    #[value(alias = "window")]
     IfNone,
     /// If this node is the first of --join, and all others there say that they belong to no cluster.
     /// All nodes can then have the same settings. They need the key beforehand

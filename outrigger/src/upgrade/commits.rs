@@ -87,7 +87,7 @@ pub(super) async fn check_migrations(
         {
             Ok(lacking) => Ok(lacking),
             // A version with a new migration is refused, and the dry run tells why any other one is.
-            Err(CallError::Failed(_) | CallError::OlderRelease) => Ok(Vec::new()),
+            Err(CallError::Failed(_)) => Ok(Vec::new()),
             Err(error) => Err(Objection::Untried(error.to_string())),
         };
 

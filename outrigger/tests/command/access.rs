@@ -6,7 +6,6 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use protocol::client::backups::BackupNote;
 use protocol::client::effects::EffectsRequest;
 use protocol::client::health::{Topic, connect_monitor};
 use protocol::client::operation::{Operate, Operation};
@@ -176,7 +175,7 @@ const CALLS: &[(&str, Reach)] = &[
     ("watch", ReadAll), ("join", Join), ("set_keys", Join), ("introduce", Join),
     ("health", Health), ("node_status", Health), ("level", Health), ("program", Health),
     ("compare", WriteAll), ("effects_status", Health), ("effects", ReadAll), ("report", Health),
-    ("read_snapshot", Admin), ("note_backup", Admin),
+    ("read_snapshot", Admin),
     (r#""describe", "from": 1"#, ReadAll),
     (r#""timers", "selection": {}, "after": 0"#, ReadAll),
     (r#""remove", "node": 1"#, Admin),
@@ -251,11 +250,7 @@ fn every_route_and_call_has_a_row() {
         include_str!("../../../protocol/src/client/health.rs"),
         include_str!("../../../protocol/src/client/mod.rs"),
     );
-    let services = [
-        block(client, "trait ClientService"),
-        block(health, "trait HealthService"),
-        block(health, "trait MonitorService"),
-    ];
+    let services = [block(client, "trait ClientService"), block(health, "trait MonitorService")];
     let calls = services.into_iter().flat_map(|service| between(service, "async fn ", '('));
     let requests =
         block(include_str!("../../../protocol/src/client/operator.rs"), "pub enum Request {");
@@ -371,12 +366,6 @@ async fn call(
         "effects" => format!("{:?}", monitor?.effects(now, EffectsRequest::List).await),
         "report" => format!("{:?}", monitor?.report(now, Topic::Node).await),
         "read_snapshot" => format!("{:?}", monitor?.read_snapshot(now, 1, 0).await),
-        "note_backup" => format!(
-            "{:?}",
-            monitor?
-                .note_backup(now, BackupNote { outcome: Ok(String::new()), every_s: None })
-                .await
-        ),
         other => panic!("no request for {other}"),
     })
 }

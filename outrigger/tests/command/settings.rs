@@ -105,22 +105,14 @@ fn existing_path_in_a_variable_stays_whole() {
 }
 
 #[test]
-fn misspelt_variables_and_old_settings_get_a_warning() {
+fn misspelt_variables_get_a_warning() {
     let root = tempfile::tempdir().unwrap();
     for (line, warning) in [
         ("OUTRIGGER_PORTBASE=1 outrigger node", "did you mean OUTRIGGER_PORT_BASE?"),
         ("OUTRIGER_NAME=a outrigger raft", "did you mean OUTRIGGER_NAME?"),
         ("OUTRIGGER_JOIN=a outrigger node", "use `outrigger node --join`"),
         ("OUTRIGGER_XYZZY=5ecret outrigger node", "\"OUTRIGGER_XYZZY\" has no effect"),
-        ("outrigger member --gossip-key 5ecret", "gossip_key has no effect (flag --gossip-key)"),
-        ("outrigger node --member-flags='--gossip-key 5ecret'", "member_flags is not shown"),
-        ("OUTRIGGER_GOSSIP_KEY_FILE=a outrigger member", "gossip_key_file has no effect (env"),
-        ("outrigger member --leave-on-terminate", "set it for raft"),
-        ("outrigger state-machine --port 1 --bind=::1", "port has no effect (flag --port)"),
-        (
-            "echo port_base=1 >f; outrigger state-machine --config f",
-            "port_base has no effect (file",
-        ),
+        ("OUTRIGGER_GOSSIP_KEY=5ecret outrigger member", "\"OUTRIGGER_GOSSIP_KEY\" has no effect"),
     ] {
         let text = shell(root.path(), &format!("{line} --print-config && echo started"));
         assert!(text.contains(warning) && text.ends_with("started"), "{line}: {text}");

@@ -46,7 +46,6 @@ fn commands_take_any_bytes_and_options_anywhere() {
         ),
         ("OUTRIGGER_TIMEOUT_MS= outrigger --data data get k", "piped"),
         ("OUTRIGGER_ENDPOINT=a outrigger --data data get k", "mean OUTRIGGER_ENDPOINTS?\npiped"),
-        ("outrigger bench --sessions --target all --endpoints ,", "--sessions has no effect"),
         ("outrigger --data data snapshot NODE1", "Success! node1 ("),
         ("outrigger --data data transfer node1", "node node1 ("),
         ("outrigger --data data transfer ndoe1", "Did you mean node1?"),

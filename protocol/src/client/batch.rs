@@ -30,7 +30,7 @@ use crate::wire::{
 
 /// A client whose lowest version of [`Service::Client`] is at least this sends batches.
 pub const VERSION: u8 = 3;
-/// A node whose highest version is at least this takes [`Call::RecentQuery`].
+/// The highest version of a node. A client of 0.1.22 sends no [`Call::RecentQuery`] to a node with a lower one.
 pub const RECENT_VERSION: u8 = 4;
 /// Maximum number of calls or replies in a batch.
 pub const MAX_BATCH_ITEMS: usize = 1024;

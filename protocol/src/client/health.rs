@@ -1,36 +1,23 @@
 //! Whether writes through a node work. A service of its own on the raft port.
 
-use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::NodeStatus;
-use super::backups::BackupNote;
 use super::effects::{EffectsAnswer, EffectsRequest, EffectsStatus};
 use crate::compat::Worded;
 use crate::level::LevelStatus;
 use crate::machine::versions::ProgramStatus;
-use crate::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Io, Service};
+use crate::wire::{self, ConnectError, Connection, Credentials, Endpoint, Hello, Service};
 
-/// RPC service of `raft` for health checks.
+/// RPC service of `raft` for health checks and monitoring. New calls go to [`operator`](super::operator).
 #[tarpc::service]
-pub trait HealthService {
+pub trait MonitorService {
     /// Returns the health of this node. Does not wait for other nodes.
     async fn health() -> Health;
     /// Returns the status of this node, also when clients use all of their connections.
-    async fn node_status() -> NodeStatus;
-}
-
-/// [`HealthService`] with more calls, on the same wire. A node of an earlier release answers the
-/// first two calls, and ends the connection at any other. Later calls are in
-/// [`operator`](super::operator).
-#[tarpc::service]
-pub trait MonitorService {
-    /// See [`HealthService::health`].
-    async fn health() -> Health;
-    /// See [`HealthService::node_status`].
     async fn node_status() -> NodeStatus;
     /// Returns the cluster's level, and the highest one that this node knows.
     async fn level() -> LevelStatus;
@@ -48,8 +35,6 @@ pub trait MonitorService {
     /// Returns a piece of the file of the snapshot that ends at this index; none after its end. Needs
     /// the rights of an operator. The error is text.
     async fn read_snapshot(index: u64, offset: u64) -> Worded<Bytes>;
-    /// Tells how a backup has ended. Needs the rights of an operator. The error is text.
-    async fn note_backup(note: BackupNote) -> Worded<()>;
 }
 
 /// What [`MonitorService::report`] returns.
@@ -96,19 +81,6 @@ pub struct Health {
 ///
 /// # Errors
 /// The node cannot be reached or rejects the connection.
-pub async fn connect(
-    endpoint: &Endpoint,
-    credentials: Option<&Credentials>,
-    limit: Duration,
-) -> Result<Connection<HealthServiceClient>, ConnectError> {
-    let hello = Hello::new(Service::Health, 0, 0, 0);
-    wire::connect(endpoint, credentials, hello, limit, HealthServiceClient::new).await
-}
-
-/// Like [`connect`], for [`MonitorService`].
-///
-/// # Errors
-/// The node cannot be reached or rejects the connection.
 pub async fn connect_monitor(
     endpoint: &Endpoint,
     credentials: Option<&Credentials>,
@@ -116,12 +88,4 @@ pub async fn connect_monitor(
 ) -> Result<Connection<MonitorServiceClient>, ConnectError> {
     let hello = Hello::new(Service::Health, 0, 0, 0);
     wire::connect(endpoint, credentials, hello, limit, MonitorServiceClient::new).await
-}
-
-/// Serves one connection after the hellos.
-///
-/// # Errors
-/// Why the connection failed. An orderly close is no error.
-pub async fn serve<S: HealthService + Clone>(io: Io, service: S) -> io::Result<()> {
-    wire::serve_connection(io, service.serve()).await
 }

@@ -4,7 +4,7 @@
 //! *unknown*, retry with the same session and sequence number: the command is applied at most once.
 //!
 //! [`SubmitError`], [`QueryError`] and [`OperationError`] share variants but stay three types,
-//! because released clients match on them and decode each variant by its position.
+//! because clients decode each variant by its position.
 
 #[doc(hidden)]
 pub mod access;

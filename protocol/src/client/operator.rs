@@ -1,8 +1,7 @@
 //! Version 2 of [`Service::Health`]: calls for the command line, in JSON.
 //!
-//! Released programs match on the calls of the older services, so those cannot grow. Here a new call
-//! is a new variant of [`Request`], and a new field has a default. A node refuses a call that it does
-//! not know, and keeps the connection.
+//! A new call is a new variant of [`Request`], and a new field has a default. A node refuses a call
+//! that it does not know, and keeps the connection.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -17,9 +16,7 @@ use crate::compat::Worded;
 use crate::internal::lineage::{Commit, Succession};
 use crate::machine::timers::{Listing, Selection};
 use crate::machine::versions::Version;
-use crate::wire::{
-    self, ConnectError, Credentials, Endpoint, Hello, HelloError, HelloRefusal, Service,
-};
+use crate::wire::{self, Credentials, Endpoint, Hello, Service};
 
 /// A client whose lowest version is at least this speaks [`OperatorService`].
 pub const VERSION: u8 = 2;
@@ -171,9 +168,6 @@ pub struct Described {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// Nothing was sent.
-    #[error("the node has an older release, which cannot do that. Upgrade it")]
-    OlderRelease,
     /// The call may have been executed.
     #[error("{0}")]
     NoAnswer(String),
@@ -199,18 +193,11 @@ impl Operator {
     ) -> Result<Self, CallError> {
         let versions = (VERSION, VERSION);
         let hello = Hello { versions, ..Hello::new(Service::Health, cluster, 0, 0) };
-        match wire::connect(endpoint, credentials, hello, limit, OperatorServiceClient::new).await {
-            Ok(connection) => Ok(Self(connection.client)),
-            Err(ConnectError::Hello {
-                source:
-                    HelloError::RefusedByPeer {
-                        refusal: HelloRefusal::Version | HelloRefusal::Service,
-                        ..
-                    },
-                ..
-            }) => Err(CallError::OlderRelease),
-            Err(error) => Err(CallError::NoAnswer(error.to_string())),
-        }
+        let connecting =
+            wire::connect(endpoint, credentials, hello, limit, OperatorServiceClient::new);
+        let connection =
+            connecting.await.map_err(|error| CallError::NoAnswer(error.to_string()))?;
+        Ok(Self(connection.client))
     }
 
     /// Waits for the answer at most for `limit`.

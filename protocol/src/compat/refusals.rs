@@ -1,4 +1,4 @@
-//! Refusals that are no variants of [`SubmitError`], because released clients could not decode them.
+//! Refusals that are no variants of [`SubmitError`], because clients of 0.1.22 could not decode them.
 
 use crate::client::operation::OperationError;
 use crate::client::operator::CallError;

@@ -1,6 +1,6 @@
 //! The queries of the store that are never entries of the log. So they need no level, and can grow.
 //!
-//! An inquiry is `0x01 0x80 0x00 0x00` and then protobuf. Earlier releases refuse it as an unknown verb.
+//! An inquiry is `0x01 0x80 0x00 0x00` and then protobuf.
 //!
 //! A *scan* answers a transaction that only reads, at any size, from one view of the store. gRPC needs
 //! the size of an answer before its first byte. So the store first measures the answer, and then gives

@@ -60,7 +60,7 @@ pub const TABLES_GO_ON: &str = ". Its tables go on without it";
 /// All processes of a scratch node have this variable. Such a node only looks at a backup, and founds no cluster.
 pub const SCRATCH_VARIABLE: &str = "STARTED_AS_OUTRIGGER_SCRATCH";
 
-/// The first byte of each page of rows that a node streams for `outrigger sql`. An earlier release answers with JSON.
+/// The first byte of each page of rows that a node streams for `outrigger sql`.
 pub const MORE_PAGES: u8 = b'+';
 /// Takes the place of [`MORE_PAGES`] in the last page.
 pub const LAST_PAGE: u8 = b'.';

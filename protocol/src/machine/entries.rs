@@ -31,7 +31,7 @@ pub const ENTRY_HEADER_BYTES: usize = 37;
 /// Longest batch, in bytes: 1 MiB of records, and one more entry of the largest size.
 pub const MAX_BATCH_BYTES: usize = (1 << 20) + ENTRY_HEADER_BYTES + MAX_REQUEST_BYTES;
 
-/// Decoded as a skip with bytes, because released programs match on all of [`EntryKind`].
+/// Decoded as a skip with bytes, because users' programs match on all of [`EntryKind`].
 const EVENT: u8 = 2;
 /// The record names the caller of the next entry.
 const CALLER: u8 = 3;

@@ -58,7 +58,7 @@ pub struct Refusal {
     /// For people.
     pub detail: String,
     /// The text of a JSON object with the attributes that the program has declared for its clients.
-    /// It is a text because released clients take only texts here.
+    /// It is a text because clients of 0.1.22 take only texts here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attributes: Option<String>,
 }

@@ -60,11 +60,7 @@ impl File {
     }
 
     /// Rejects unknown keys; most are typing errors.
-    pub(super) fn check_keys(
-        &self,
-        keys: &[String],
-        retired: &[String],
-    ) -> Result<(), SettingError> {
+    pub(super) fn check_keys(&self, keys: &[String]) -> Result<(), SettingError> {
         let valid: BTreeSet<&str> = keys.iter().map(String::as_str).collect();
         for (key, value) in &self.table {
             let typed = key.trim_start_matches("OUTRIGGER_").trim_start_matches('-');
@@ -73,7 +69,7 @@ impl File {
                 .is_some_and(|section| !section.is_empty() || !keys.contains(key))
             {
                 "the file has no sections: write all settings at its top level".to_owned()
-            } else if keys.contains(key) || retired.contains(key) {
+            } else if keys.contains(key) {
                 continue;
             } else if let Some(meant) = nearest(typed, valid.iter().copied()) {
                 format!("write {meant}")
@@ -105,7 +101,7 @@ impl File {
             | Value::Table(_) => text(value).map(|text| vec![text]),
         };
         let reason = match texts {
-            // An earlier release may have created a directory with that name.
+            // A node may have its data in a directory with that very name.
             Some(texts)
                 if texts.iter().any(|text| text.starts_with("~/") && !Path::new(text).exists()) =>
             {

@@ -15,7 +15,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
 use super::file::File;
-use super::{DaemonSettings, Preset, Retired, SettingError, Source, Sources, environment};
+use super::{DaemonSettings, Preset, SettingError, Source, Sources, environment};
 use crate::compat::Worded;
 
 /// Variable with the file of `outrigger node --config`, for the processes of the node. Each takes
@@ -34,7 +34,6 @@ pub struct Loaded<S: DaemonSettings> {
     /// The source of each setting.
     pub sources: Sources,
     pub(super) arguments: Vec<OsString>,
-    pub(super) warnings: Vec<String>,
 }
 
 /// Creates a parser for clap's `value_parser` that accepts numbers within `range`. `T` must be the
@@ -71,12 +70,11 @@ pub fn load_in_node<S: DaemonSettings>(
     arguments: Vec<OsString>,
     node_file: Option<&File>,
 ) -> Result<Loaded<S>, SettingError> {
-    let layers = Layers { node_file, presets: S::PRESETS, retired: S::RETIRED, other_keys: &[] };
-    let Merged { matches, sources, file } = layers.merge(S::command(), &arguments)?;
-    let warnings = S::RETIRED.iter().filter_map(|old| old.warning(&matches, file.as_ref()));
+    let layers = Layers { node_file, presets: S::PRESETS, other_keys: &[] };
+    let Merged { matches, sources, .. } = layers.merge(S::command(), &arguments)?;
     let mut settings = S::from_arg_matches(&matches).map_err(SettingError::Usage)?;
     let config = settings.check(&sources)?;
-    Ok(Loaded { config, settings, sources, arguments, warnings: warnings.collect() })
+    Ok(Loaded { config, settings, sources, arguments })
 }
 
 /// What a program reads besides its flags, its variables and the file of its `--config`.
@@ -86,8 +84,6 @@ pub struct Layers<'a> {
     pub node_file: Option<&'a File>,
     /// See [`DaemonSettings::PRESETS`].
     pub presets: &'static [Preset],
-    /// See [`DaemonSettings::RETIRED`].
-    pub retired: &'static [Retired],
     /// Keys that the file of `--config` may have, although the program has no such flag.
     pub other_keys: &'a [String],
 }
@@ -114,15 +110,13 @@ impl Layers<'_> {
     pub fn merge(&self, command: Command, arguments: &[OsString]) -> Result<Merged, SettingError> {
         let all_args: Vec<Arg> = settings(&command).cloned().collect();
         let (known, variable) = (keys(&command), self.file_in_variable(&command));
-        let parser =
-            environment::without_irregular(command).args(self.retired.iter().map(Retired::arg));
+        let parser = environment::without_irregular(command);
         let given = parse(&parser, arguments, |arg| upper_source(arg, arguments))?;
         let is_flag = given.value_source("config") == Some(ValueSource::CommandLine);
         let path = if is_flag { given.get_one("config").cloned() } else { variable };
         let file = path.as_deref().map(File::read).transpose()?;
         if let Some(file) = &file {
-            let retired: Vec<String> = self.retired.iter().map(Retired::key).collect();
-            file.check_keys(&[&known, self.other_keys].concat(), &retired)?;
+            file.check_keys(&[&known, self.other_keys].concat())?;
         }
         let find = |arg: &Arg| self.find(arg, &given, file.as_ref());
         // The parser rejects an unknown preset later.

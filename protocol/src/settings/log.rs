@@ -23,20 +23,6 @@ pub const MAX_FILTER_BYTES: usize = 1024;
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
-/// Modules that the filters of released versions can name, each with the modules that have its code.
-const SPLIT_MODULES: [(&str, &str); 7] = [
-    ("outrigger::node", "outrigger::nodes::node"),
-    ("outrigger::notify", "outrigger::supervisor::systemd"),
-    ("raft::network", "raft::api raft::peer"),
-    ("raft::api::server", "raft::api::rpc raft::api::calls raft::api::store raft::api::operator"),
-    (
-        "state_machine::bindings",
-        "state_machine::program state_machine::with_tables state_machine::own_state",
-    ),
-    ("state_machine::versions", "state_machine::trials"),
-    ("state_machine::state", "state_machine::own_state::state"),
-];
-
 /// Set once: a process has one log.
 static INSTALLED: OnceLock<Installed> = OnceLock::new();
 
@@ -147,20 +133,7 @@ fn parse(text: &str) -> Result<EnvFilter, BadFilter> {
     // tarpc logs each call. Only `trace`, or a later part with its name, switches it on.
     let is_everything = text.split(',').any(|part| part.trim().eq_ignore_ascii_case("trace"));
     let quiet = if is_everything { "" } else { "tarpc=off," };
-    Ok(EnvFilter::try_new(format!("{quiet}{}", with_present_names(&with_level(text))))?)
-}
-
-/// Repeats each part that names a [split module](SPLIT_MODULES) for the modules that have its code.
-fn with_present_names(text: &str) -> String {
-    let mut parts: Vec<_> = text.split(',').map(str::to_owned).collect();
-    for (old, present) in SPLIT_MODULES {
-        for part in std::mem::take(&mut parts) {
-            let further = present.split(' ').filter(|_| part.contains(old));
-            parts.extend(further.map(|name| part.replace(old, name)));
-            parts.push(part);
-        }
-    }
-    parts.join(",")
+    Ok(EnvFilter::try_new(format!("{quiet}{}", with_level(text)))?)
 }
 
 /// Adds the default to a filter that only names modules. It would switch all other modules off.
@@ -183,23 +156,6 @@ mod tests {
         tracing::subscriber::with_default(filtered, || {
             assert!(!tracing::enabled!(target: TARPC, Level::ERROR));
             assert!(tracing::enabled!(target: "raft::peer::peers", Level::INFO));
-        });
-    }
-
-    #[test]
-    fn filter_with_the_released_name_of_a_module_still_selects_it() {
-        let filtered = Registry::default().with(parse("warn,raft::network=debug").unwrap());
-        tracing::subscriber::with_default(filtered, || {
-            assert!(tracing::enabled!(target: "raft::peer::peers", Level::DEBUG));
-            assert!(tracing::enabled!(target: "raft::api::http", Level::DEBUG));
-            assert!(!tracing::enabled!(target: "raft::wal", Level::INFO));
-        });
-        let filter = parse("off,raft::network::server::audit=info,state_machine::bindings=info");
-        tracing::subscriber::with_default(Registry::default().with(filter.unwrap()), || {
-            assert!(tracing::enabled!(target: "raft::api::operator::audit", Level::INFO));
-            assert!(tracing::enabled!(target: "state_machine::program::child", Level::INFO));
-            assert!(tracing::enabled!(target: "state_machine::bindings::program", Level::INFO));
-            assert!(!tracing::enabled!(target: "raft::api::operator::access", Level::INFO));
         });
     }
 

@@ -17,7 +17,6 @@ mod log_file;
 mod print;
 mod recent_lines;
 mod reload;
-mod retired;
 mod supervision;
 
 use std::io::{self, Write};
@@ -33,7 +32,6 @@ pub use file::File;
 pub use layers::{Layers, Loaded, Merged, NODE_FILE_VARIABLE, keys, load, load_in_node, within};
 use log::{DEFAULT_FILTER, LogFormat};
 pub use print::Row;
-pub use retired::Retired;
 pub use supervision::{Program, SUPERVISOR_VARIABLE, stop_with_supervisor};
 
 const UNEXPECTED: u8 = 1;
@@ -78,8 +76,6 @@ pub trait DaemonSettings: Parser + Serialize {
     type Config;
     /// The presets. If there are any, a field `preset` must accept their names.
     const PRESETS: &'static [Preset] = &[];
-    /// Settings of earlier releases, which only cause a warning.
-    const RETIRED: &'static [Retired] = &[];
 
     /// Returns the settings that every daemon has.
     fn common(&self) -> &Common;
@@ -102,9 +98,6 @@ pub fn main<S: DaemonSettings>(run: impl FnOnce(Loaded<S>) -> u8) -> ExitCode {
                 return ExitCode::SUCCESS;
             }
             log::install(loaded.settings.common());
-            for warning in &loaded.warnings {
-                tracing::warn!("{warning}");
-            }
             return ExitCode::from(run(loaded));
         }
         Err(SettingError::Usage(usage)) => {

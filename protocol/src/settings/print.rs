@@ -93,9 +93,6 @@ impl<S: DaemonSettings> Loaded<S> {
 
 /// Prints the settings and returns the exit code.
 pub(super) fn write_out<S: DaemonSettings>(loaded: &Loaded<S>) -> io::Result<u8> {
-    for warning in &loaded.warnings {
-        writeln!(io::stderr(), "warning: {warning}")?;
-    }
     match loaded.print() {
         Ok(text) => io::stdout().write_all(text.as_bytes()).map(|()| 0),
         Err(error) => {

@@ -119,7 +119,7 @@ pub(crate) async fn open(
     let mut io =
         connected.map_err(|source| ConnectError::Io { endpoint: endpoint.clone(), source })?;
     let answered = hello.open(&mut io).await;
-    // The node has proved that it has the token's key. Released clients know no other refusal for
+    // The node has proved that it has the token's key. The hello has no other refusal for
     // a token, so the reason is found here.
     if let Err(HelloError::RefusedByPeer { refusal: HelloRefusal::Unauthenticated, .. }) = answered
         && let Some(token) = credentials.and_then(|credentials| credentials.token.as_ref())

@@ -19,8 +19,7 @@
 //!   call that it does not know answers [`NotFound`](std::io::ErrorKind::NotFound), executes nothing,
 //!   and keeps the connection, except in a [batch](crate::client::batch::Call).
 //! - **A new field** that the receiver may ignore goes at the very end of a message, with
-//!   [`or_default`]. Any other field needs a new call or variant. So do all fields for clients and
-//!   state machines: their released programs reject extra bytes.
+//!   [`or_default`]. Any other field needs a new call or variant.
 //! - **A new call of the command line** is a variant of [`Request`](crate::client::operator::Request).
 //! - **A new call to a state machine**: see [`calls`](crate::machine::calls).
 //! - The lowest version rises only when the previous release has a higher one, too.

@@ -1,7 +1,7 @@
-//! The entries of kind 12, which name themselves. [`Kind`](super::Kind) is released and cannot grow,
-//! so each further entry is a variant here.
+//! The entries of kind 12, which name themselves. Each further kind of entry is a variant here, and no
+//! [`Kind`](super::Kind).
 //!
-//! To the state machine and to released clients, it is an entry without a command. A node
+//! To the state machine and to clients, it is an entry without a command. A node
 //! that does not know it stops there, as at any entry that it cannot read.
 
 use std::fmt;

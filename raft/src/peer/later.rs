@@ -1,4 +1,4 @@
-//! The forwarded requests that came after [`Forward`] was released, and cannot be variants of it.
+//! The forwarded requests that are no variants of [`Forward`], in the bytes that a node of 0.1.22 sends.
 //!
 //! Each travels as a query that must not be forwarded: no release sends such a one. Only a cluster with
 //! [their level](protocol::level::CALLERS) uses them.

@@ -82,7 +82,7 @@ struct Mailbox {
 
 type Errand = Box<dyn FnOnce(&mut Wal) -> Result<(), WriteError> + Send>;
 
-/// Lets another task than the pipeline use the log, between two batches. [`Request`] is released, and cannot grow.
+/// Lets another task than the pipeline use the log, between two batches.
 #[derive(Clone)]
 pub(crate) struct Errands(Arc<Shared>);
 

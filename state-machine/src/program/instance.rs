@@ -29,8 +29,9 @@ use crate::machine::{Attachment, MachineError};
 use crate::tables::Declaration;
 use crate::versions::choice::Choice;
 
-/// `outrigger` finds the failures of a program in the log by this target, so it must never change:
-/// see [`ProgramLine`](protocol::compat::ProgramLine).
+/// `outrigger` finds the failures of a program in the log by this target: see
+/// [`ProgramLine`](protocol::compat::ProgramLine). It names no module, but `outrigger upgrade` leaves the
+/// supervisor of 0.1.22 running, and that one looks for these very words.
 const LOG_TARGET: &str = "state_machine::bindings::program";
 
 /// Prepares a version of the program in a directory.

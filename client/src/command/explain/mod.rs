@@ -60,7 +60,7 @@ impl Explain {
         let mut parts: Vec<_> = found.iter().map(election_text).collect();
         let elections: Vec<_> = found.iter().map(election_json).collect();
         if found.is_empty() && shown > 0 {
-            // Each history has at least the start of its node. An older release gives an empty one in place of a refusal.
+            // Each history has at least the start of its node.
             parts.push(if histories.iter().all(|(_, decisions)| decisions.is_empty()) {
                 "No node has told this client its history, so the elections are not known."
                     .to_owned()

@@ -245,10 +245,6 @@ impl Source {
             // A snapshot slows its node down, and the leader has the most to do.
             nodes.sort_by_key(|(_, status)| status.is_leader());
             for (endpoint, status) in nodes {
-                if self.local.is_none() && !self.sends_snapshots(&endpoint).await {
-                    reasons.push(format!("{}: it stops, or has an older release", status.name));
-                    continue;
-                }
                 match take_snapshot(&client_at(&self.options, endpoint.clone()), wanted).await {
                     Ok(index) => return Ok(Snapshot { index, endpoint }),
                     Err(error) => reasons.push(format!("{}: {error}", status.name)),
@@ -258,12 +254,6 @@ impl Source {
             let reasons = reasons.join("\n");
             bail!("no node{here} can take a snapshot:\n{reasons}")
         })
-    }
-
-    async fn sends_snapshots(&self, endpoint: &Endpoint) -> bool {
-        let Ok(node) = self.monitor(endpoint).await else { return false };
-        // No snapshot has this index, but only a node that knows the call says so.
-        node.client.read_snapshot(within(CONNECT_LIMIT), u64::MAX, 0).await.is_ok()
     }
 
     async fn monitor(&self, at: &Endpoint) -> Result<Connection<MonitorServiceClient>> {
@@ -301,19 +291,13 @@ impl Source {
     pub(super) fn tell(&self, schedule: &str, note: &BackupNote) {
         let request = Request::NoteBackup { schedule: schedule.to_owned(), note: note.clone() };
         let tell = async |endpoint: &Endpoint| {
-            match self.operator(endpoint).await {
-                Err(CallError::OlderRelease) => {}
-                node => return Ok(node?.call(&request, CONNECT_LIMIT).await?),
-            }
-            let node = self.monitor(endpoint).await?;
-            let told = node.client.note_backup(within(CONNECT_LIMIT), note.clone()).await?;
-            told.map_err(anyhow::Error::msg)
+            self.operator(endpoint).await?.call::<()>(&request, CONNECT_LIMIT).await
         };
         let Ok(runtime) = runtime() else { return };
         runtime.block_on(async {
             for (endpoint, status) in Client::new(self.options.clone()).status_of_all().await {
                 let told = match status {
-                    Ok(_) => tell(&endpoint).await,
+                    Ok(_) => tell(&endpoint).await.map_err(anyhow::Error::from),
                     Err(reason) => Err(anyhow!(reason)),
                 };
                 if let Err(reason) = told {
@@ -345,8 +329,7 @@ fn advise(advice: &str, reasons: &[String]) -> anyhow::Error {
 }
 
 impl Snapshot {
-    /// Returns the number of bytes. A node on this machine may have an earlier release, which sends
-    /// no snapshots; so its file is read.
+    /// Returns the number of bytes. The file of a node on this machine is read directly.
     pub(crate) fn copy(&self, source: &Source, to: &File) -> io::Result<u64> {
         if let Some(node) = source.node_at(&self.endpoint) {
             let path = newest_snapshot_in(&node.directory)?;
@@ -360,7 +343,7 @@ impl Snapshot {
             loop {
                 let piece =
                     node.client.read_snapshot(within(MAX_DEADLINE), self.index, offset).await;
-                let silent = |error| format!("{endpoint} stops, or has an older release ({error})");
+                let silent = |error| format!("{endpoint} stops ({error})");
                 let piece = piece.map_err(silent).flatten().map_err(io::Error::other)?;
                 if piece.is_empty() {
                     return Ok(offset);

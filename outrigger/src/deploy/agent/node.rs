@@ -81,7 +81,7 @@ pub(super) fn functions() -> Result<Option<Functions>> {
     Ok(numbers)
 }
 
-/// A node of an earlier release knows neither.
+/// Both are empty if the node does not run.
 pub(super) fn lineage() -> (Option<Succession>, Past) {
     let lineage: Lineage = call(&Request::Lineage).unwrap_or_default();
     let brakes = call(&Request::Brakes).unwrap_or_default();

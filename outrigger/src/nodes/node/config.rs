@@ -22,8 +22,8 @@ use crate::supervisor::{Bootstrap, NodeSettings};
 const POSITIONAL_KEYS: [&str; 2] = ["data_dir", "program"];
 /// Settings that only the supervisor and tests use.
 const INTERNAL_KEYS: [&str; 2] = ["ready_file", "separate"];
-/// Flags with a secret. They can be a part of `--raft-flags` or `--member-flags`.
-const SECRET_FLAGS: [&str; 2] = ["--join-token", "--gossip-key"];
+/// The flag with a secret. It can be a part of `--raft-flags`.
+const SECRET_FLAG: &str = "--join-token";
 
 /// The settings of a node, from all sources.
 pub(super) struct Config {
@@ -104,7 +104,7 @@ impl Config {
     /// Adds a key a second time only if this process has a value of its own.
     fn add(&mut self, program: Option<Program>, rows: Vec<Row>) {
         for mut row in rows.into_iter().filter(|row| !INTERNAL_KEYS.contains(&row.key.as_str())) {
-            row.value.take_if(|value| SECRET_FLAGS.iter().any(|flag| value.contains(flag)));
+            row.value.take_if(|value| value.contains(SECRET_FLAG));
             match self.rows.iter_mut().find(|(_, first)| first.key == row.key) {
                 Some((_, first)) if row.source == Source::Default => {
                     first.value = first.value.take().or(row.value);

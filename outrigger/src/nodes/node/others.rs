@@ -29,7 +29,9 @@ pub(super) async fn ask<'a>(
     let ask = async |address: &'a String| {
         let endpoint = Endpoint::Tcp(address.clone());
         let answer =
-            match timeout(2 * LIMIT, health::connect(&endpoint, Some(credentials), LIMIT)).await {
+            match timeout(2 * LIMIT, health::connect_monitor(&endpoint, Some(credentials), LIMIT))
+                .await
+            {
                 Ok(Ok(node)) if node.theirs.cluster == 0 => Answer::New,
                 Ok(Ok(_)) => Answer::Member,
                 Ok(Err(ConnectError::Io { source, .. }))

@@ -1,4 +1,4 @@
-//! Errors of the calls of operators. The released services send them as sentences.
+//! Errors of the calls of operators. The services send them as sentences.
 
 use std::io;
 use std::path::PathBuf;
@@ -46,7 +46,7 @@ pub(crate) enum CallError {
     Write(&'static str, io::Error),
     #[error("cannot read {0}: {1}")]
     Read(&'static str, io::Error),
-    /// The reason came as a sentence, from a released function.
+    /// The reason came as a sentence.
     #[error("{0}")]
     Refused(String),
     #[error(transparent)]

@@ -1,12 +1,10 @@
-//! The released services for health checks and for monitoring. New calls of operators are in `requests`.
+//! The service for health checks and for monitoring. New calls of operators are in `requests`.
 
 use bytes::Bytes;
 use protocol::client::NodeStatus;
-use protocol::client::backups::BackupNote;
 use protocol::client::decisions::{Decision, What};
 use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus};
-use protocol::client::health::{Comparison, Health, HealthService, MonitorService, Topic};
-use protocol::client::schedules::UNNAMED;
+use protocol::client::health::{Comparison, Health, MonitorService, Topic};
 use protocol::compat::Worded;
 use protocol::level::LevelStatus;
 use protocol::machine::versions::{ProgramStatus, Stage};
@@ -35,11 +33,7 @@ fn hide_quotes(decision: &mut Decision) {
     }
 }
 
-impl HealthService for OperatorServer {
-    async fn node_status(self, _: Context) -> NodeStatus {
-        self.status().await
-    }
-
+impl MonitorService for OperatorServer {
     async fn health(self, _: Context) -> Health {
         match self.readiness().await {
             Some(readiness) => readiness.health,
@@ -47,12 +41,6 @@ impl HealthService for OperatorServer {
                 Health { failure: Some("this node is stopping".to_owned()), ..Health::default() }
             }
         }
-    }
-}
-
-impl MonitorService for OperatorServer {
-    async fn health(self, context: Context) -> Health {
-        HealthService::health(self, context).await
     }
 
     async fn node_status(self, _: Context) -> NodeStatus {
@@ -122,10 +110,5 @@ impl MonitorService for OperatorServer {
             self.note_operation(format!("the snapshot up to entry {index}, to download it")).await;
         }
         Ok(piece)
-    }
-
-    async fn note_backup(self, _: Context, note: BackupNote) -> Worded<()> {
-        self.server.check_operator(Role::Admin).map_err(|denied| denied.to_string())?;
-        Ok(self.remember_backup(UNNAMED, note).await?)
     }
 }

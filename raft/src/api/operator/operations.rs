@@ -104,8 +104,7 @@ impl OperatorServer {
                 let leader = Some(NodeId(leader.node));
                 match self.forward_to_leader(leader, forward, due, operation).await {
                     Err(OperationError::UnknownNode { .. }) => {
-                        let reason = "it does not answer, and the leader cannot remove it. If the \
-                                      leader has an older release, upgrade it first";
+                        let reason = "it does not answer, and the leader cannot remove it";
                         Err(OperationError::CannotLeave { reason: reason.to_owned() })
                     }
                     answer => answer,

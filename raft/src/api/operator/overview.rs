@@ -73,8 +73,7 @@ impl OperatorServer {
                 return Err("a node with another id has its address".to_owned());
             }
             let json = peer.client.report(crate::deadline(ANSWER_LIMIT), Topic::Node).await;
-            let json =
-                json.map_err(|error| format!("it stops, or has an older release ({error})"))?;
+            let json = json.map_err(|error| format!("it stops ({error})"))?;
             serde_json::from_slice(&json).map_err(|error| error.to_string())
         };
         let silence = || format!("no answer within {} ms", ANSWER_LIMIT.as_millis());

@@ -1,4 +1,4 @@
-//! The released service of clients. It passes each call to the room that answers it, and answers only
+//! The service of clients. It passes each call to the room that answers it, and answers only
 //! the calls about the cluster key and the log filter itself.
 
 use std::time::Instant;

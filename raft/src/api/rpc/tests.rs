@@ -153,7 +153,7 @@ async fn peers_can_connect_when_the_client_limit_is_reached() {
     let _first = client::connect(&endpoint, None, 0, TIMEOUT).await.unwrap();
     let refused = client::connect(&endpoint, None, 0, TIMEOUT).await.expect_err("one too many");
     assert!(refused.to_string().contains(&HelloRefusal::Busy.to_string()), "{refused}");
-    assert!(health::connect(&endpoint, None, TIMEOUT).await.is_ok());
+    assert!(health::connect_monitor(&endpoint, None, TIMEOUT).await.is_ok());
     let credentials = shared.node.credentials();
     for boot in 1..4 {
         let hello = hello(&shared, boot);

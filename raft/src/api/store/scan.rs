@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use protocol::etcd::inquiry::{Frame, Inquiry, Part, Scanned};
 use protocol::etcd::messages::{TxnRequest, TxnResponse};
-use protocol::etcd::{HistoryRequest, Request};
+use protocol::etcd::Request;
 use tokio::time::{sleep, timeout};
 
 use super::{Source, StoreClient, StoreError};
@@ -40,7 +40,7 @@ impl StoreClient<'_> {
     pub(crate) async fn scan(
         &self,
         deadline: Instant,
-        mut source: Source,
+        source: Source,
         txn: TxnRequest,
     ) -> Result<Found, StoreError> {
         Request::Txn(txn.clone()).check().map_err(StoreError::Refused)?;
@@ -50,12 +50,6 @@ impl StoreClient<'_> {
         let mut scan = Scan { server: self.server.clone(), home, id, step: 0, is_open: is_here };
         let first = Inquiry::open(txn.clone(), is_here.then_some(id));
         let mut scanned = match self.inquire(deadline, (source, Index(0)), first).await {
-            // A leader of an earlier release.
-            Err(StoreError::Unsupported(_)) => {
-                let asking = Box::pin(self.ask_store(deadline, source, HistoryRequest::default()));
-                source = Source::ThisNode;
-                Scanned::new(asking.await?.revision, None)
-            }
             Err(refused @ StoreError::Refused(_)) => {
                 scan.is_open = false;
                 return Err(refused);

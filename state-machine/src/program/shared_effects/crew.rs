@@ -413,7 +413,7 @@ fn tell<L: Launcher>(program: &Instance<L>, members: &[u8]) -> Result<u64, Machi
     Ok(id)
 }
 
-/// [`Conversation`] is released, and has no requests that are answered in any order.
+/// [`Conversation`] has no requests that are answered in any order.
 fn with_process<L: Launcher, T>(
     program: &Instance<L>,
     call: impl FnOnce(&mut Process, Encoding) -> Result<T, ProgramError>,

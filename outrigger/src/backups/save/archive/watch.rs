@@ -73,11 +73,7 @@ impl Archiver {
             self.progress().is_replaced = Some(true);
         }
 
-        let mut lineage = match tell() {
-            // Nodes of an earlier release have no fence.
-            Err(_) if note.is_none() && !self.save.of_node => Lineage::default(),
-            told => told?,
-        };
+        let mut lineage = tell()?;
         if let Some(note) = &note {
             if lineage.is_overruled(note) {
                 // So the other clusters, and the next restore, see that this one runs.

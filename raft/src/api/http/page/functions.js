@@ -188,7 +188,7 @@ export function startFunctions({ $, make, set, svg, ask, select, paced, show, ta
   function notes([reason, silent, warnings]) {
     return [
       reason && `These numbers are from ${time(numbers.now_ms)}, because ${reason}.`,
-      silent.length && `The calls on ${silent.join(", ")} are missing from these numbers, because a node does not answer or has an older release.`,
+      silent.length && `The calls on ${silent.join(", ")} are missing from these numbers, because a node does not answer.`,
       ...warnings,
     ].filter(Boolean).map((text) => make("p", "note attention", text));
   }
