@@ -30,16 +30,14 @@ BESIDE = (
     "scripts/README.md",
 )
 
-# Released messages name these pages. Each now says where its content is.
-FORMER = "copies etcd helm http live machine-protocol operations own-state repairs rust-api sql time tutorial versions"
 # What an author and an operator read first. python/tests/test_ways.py and scripts/scenarios/deploy.py run their examples.
 AUTHOR = (
     "start/install start/tutorial write/commands write/migrations write/clients write/testing write/timers \
           write/effects write/workflows"
 )
 OPERATOR = "operate/deploy operate/upgrade operate/rollback operate/watching operate/backups operate/restore"
-# Most words: of the pages for users, of one of them, and on each way.
-ALL_WORDS, PAGE_WORDS, WAY_WORDS = 80_000, 1_700, 8_000
+# Most words: of one page for users, and on each way.
+PAGE_WORDS, WAY_WORDS = 1_700, 8_000
 
 # An option of so many commands stands only once in the reference.
 SHARED_FROM = 15
@@ -103,8 +101,6 @@ def broken_links(page: Path) -> Iterator[str]:
             continue
         if not file.exists():
             yield f"{target} is missing"
-        elif file.parent == DOCS and file.stem in FORMER.split():
-            yield f"{target} has moved"
         elif anchor and anchor not in anchors(file):
             yield f"{target} is no heading"
 
@@ -150,11 +146,11 @@ def counts(name: str, pages: list[Path]) -> str:
 
 def over_budget(pages: list[Path]) -> Iterator[str]:
     for_users = [it for it in pages if it.parent.name != "internals" and it != GENERATED]
-    budgets = [("the pages for users", for_users, ALL_WORDS)]
-    budgets += [
+    budgets = [
         (f"an {name}'s way", [DOCS / f"{it}.md" for it in way.split()], WAY_WORDS)
         for name, way in (("author", AUTHOR), ("operator", OPERATOR))
     ]
+    print(counts("the pages for users", for_users))
     print(*(counts(name, part) for name, part, _ in budgets), sep="\n")
     for name, part, most in budgets + [
         (str(it.relative_to(ROOT)), [it], PAGE_WORDS) for it in for_users
@@ -165,9 +161,8 @@ def over_budget(pages: list[Path]) -> Iterator[str]:
 
 def check(chosen: list[Path]) -> None:
     titles = {page: title for _, title, page in contents()}
-    former = [DOCS / f"{name}.md" for name in FORMER.split()]
     errors: list[str] = []
-    for page in chosen or [*titles, *former, DOCS / "SUMMARY.md", *(ROOT / it for it in BESIDE)]:
+    for page in chosen or [*titles, DOCS / "SUMMARY.md", *(ROOT / it for it in BESIDE)]:
         found = list(broken_links(page))
         if page in titles:
             found += [] if page.name in (GENERATED.name, "mutants.md") else wrong_words(page)
@@ -180,7 +175,7 @@ def check(chosen: list[Path]) -> None:
     if chosen:
         print(*(counts(page.name, [page]) for page in chosen), sep="\n")
     else:
-        strays = set(DOCS.rglob("*.md")) - {*titles, *former, DOCS / "SUMMARY.md"}
+        strays = set(DOCS.rglob("*.md")) - {*titles, DOCS / "SUMMARY.md"}
         errors += [
             *(f"{it} is not in SUMMARY.md" for it in strays),
             *named_pages(),

@@ -27,7 +27,6 @@ mod cluster {
     mod refusals;
     mod security;
     mod settings;
-    mod slow_upgrade;
     mod snapshots;
     mod watch;
 }

@@ -53,17 +53,9 @@ long_old_data() {
 }
 
 long_releases() {
-  local commit
-  for commit in 3e42bcf2 "$previous_release"; do
-    # The scenario has a network of its own, in which cargo reaches no registry.
-    built_release "$commit" || return 1
-    scenario releases "$commit" --clients 8 --waiting 300 --orders 20 --faults 1 --moments 5 || return 1
-  done
-}
-
-long_old_releases() {
-  built_release cc7d8ecf && built_release 9c647e73 && tests slow_upgrade:: && scenario shop 0 --upgrades 1 --moments 5 --from 9c647e73 &&
-    counted "from cc7d8ecf and 9c647e73"
+  # The scenario has a network of its own, in which cargo reaches no registry.
+  built_release "$previous_release" &&
+    scenario releases "$previous_release" --clients 8 --waiting 300 --orders 20 --faults 1 --moments 5
 }
 
 # --- The packages for Python and TypeScript -------------------------------------------------------

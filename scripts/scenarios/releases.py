@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""The shop of an earlier release goes node by node to this code, back, and forward again.
+"""The shop of the previous release goes node by node to this code, back, and forward again.
 
-The first way holds the level, and the second one lets it rise. Clients order and pay all the time, workflows
-wait from the first step to the last, and the cluster keeps an archive in a bucket. While two releases run, a
-node of each leads. Fails unless the orders are exactly those that were acknowledged, each workflow has ended,
-the copies are equal, and the archive has the right orders for each step.
+The first way holds the level, and the second one lets it rise, if this code has a higher one. Clients order
+and pay all the time, workflows wait from the first step to the last, and the cluster keeps an archive in a
+bucket. While two releases run, a node of each leads. Fails unless the orders are exactly those that were
+acknowledged, each workflow has ended, the copies are equal, and the archive has the right orders for
+each step.
 
 Needs the git history, weed, and the Python packages msgspec and minio.
 """
@@ -48,11 +49,6 @@ class Release:
         said = subprocess.check_output([self.executable, "--version"], text=True)
         return said.split()[1].partition("+")[0]
 
-    @property
-    def knows_buckets(self) -> bool:
-        said = subprocess.check_output([self.executable, "node", "--help"], text=True)
-        return "--archive-key-file" in said
-
 
 @dataclass
 class Moment:
@@ -71,7 +67,6 @@ def earlier_release(run: Run, commit: str) -> Release | None:
 
     sources = run.root / commit
     sources.mkdir()
-    # Up to 0.1.20, a module of the package is a link into the examples.
     files = ["git", "-C", str(REPOSITORY), "archive", commit, "python", "examples"]
     subprocess.run(["tar", "-x", "-C", sources], input=subprocess.check_output(files), check=True)
     return Release(commit, built.stdout.strip(), sources)
@@ -109,7 +104,6 @@ class Shop(Caller):
     def __init__(self, run: Run, earlier: Release) -> None:
         self.bucket = start_bucket(run)
         super().__init__(run, Cluster(run))
-        self.releases: dict[Node, Release] = {}
         self.customers: dict[int, str] = {}
         self.unpaid: list[int] = []
         self.moments: list[Moment] = []
@@ -124,11 +118,11 @@ class Shop(Caller):
         self.call("restock", "stock", item="tea", price=3, count=STOCK)
 
     def install(self, node: Node, release: Release) -> None:
-        self.releases[node] = release
         node.executable = release.executable
-        node.variables = {"PYTHONPATH": str(release.sources / "python")}
-        if release.knows_buckets:
-            node.variables |= self.bucket | {"OUTRIGGER_ARCHIVE": ARCHIVE}
+        node.variables = self.bucket | {
+            "PYTHONPATH": str(release.sources / "python"),
+            "OUTRIGGER_ARCHIVE": ARCHIVE,
+        }
 
     def place(self, customer: str) -> int:
         answer = self.call("place", customer, item="tea", customer=customer)
@@ -161,8 +155,7 @@ class Shop(Caller):
         until("the clients order", lambda: len(self.customers) >= enough or self.wrong)
         if self.wrong:
             fail(self.wrong[0])
-        if self.releases[leader].knows_buckets:
-            self.note_moment(leader)
+        self.note_moment(leader)
 
     def note_moment(self, leader: Node) -> None:
         """Waits until the archiver of this leader has stored a new payment."""
@@ -269,7 +262,8 @@ def upgrade_from(run: Run, earlier: Release) -> None:
 
     shop.check_tables()
     shop.check_archive()
-    count(f"from {earlier.name}, level {held} to {known}: {len(shop.customers)} orders")
+    levels = f"at level {held}" if known == held else f"level {held} to {known}"
+    count(f"from {earlier.name}, {levels}: {len(shop.customers)} orders")
 
 
 def main() -> None:

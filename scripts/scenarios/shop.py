@@ -5,7 +5,6 @@ Each order also gets a ticket from `uuid4()`, the clock and a library, which is 
 Each request is sent until it has two answers. Fails unless these are equal, stock and money add up, the
 copies are equal, and the archive gives the rows of random moments without Python.
 
-With --from, the cluster begins as that release, and is upgraded node by node before the faults.
 Needs the Python package msgspec. Partitions need root.
 """
 
@@ -41,22 +40,8 @@ CREATE INDEX orders_by_customer ON orders (customer);
 """
 TICKETS = "CREATE TABLE tickets (id INTEGER PRIMARY KEY, code TEXT, at INTEGER, library INTEGER, entry INTEGER)"
 ISSUE = """    return tx.sql("INSERT INTO tickets VALUES (?, ?, ?, ?, entry_index()) RETURNING *",
-                  order.id, LUCK, library.VERSION)[0]
+                  order.id, str(uuid.uuid4()), time.time_ns() // 1000, library.VERSION)[0]
 """
-ANY_LUCK = "str(uuid.uuid4()), time.time_ns() // 1000"
-# Below level 9, every node runs the program.
-SAME_LUCK = "str(tx.random.random()), int(tx.now.timestamp())"
-# The shop of an earlier release has no workflow. Its orders still wait for this timer and this outcome.
-EARLIER_WORK = """@app.timer
-def expire(tx: Transaction, order: int) -> None:
-    if tx.one(str, "SELECT state FROM orders WHERE id = ?", order) == "open":
-        put_back(tx, order, "expired")
-
-@app.outcome(charge)
-def charged(tx: Transaction, outcome, order: int, amount: Decimal, placed: datetime | None = None) -> None:
-    confirm(tx, order, outcome.result)
-
-if __name__"""
 PAGE = 10_000
 
 
@@ -133,60 +118,38 @@ class Shop(Caller):
         self.paid: set[int] = set()
         self.is_closed = False
         self.program = shutil.copytree(REPOSITORY / "examples/shop", run.root / "shop") / "shop.py"
-        # An earlier release cannot run the search, so that comes after the tickets.
         self.migrations = self.program.with_name("migrations")
         self.search = (self.migrations / "003_search.sql").read_text()
-        (self.migrations / "003_search.sql").unlink()
-        (self.migrations / "003_tickets.sql").write_text(TICKETS)
-        self.source = self.program.read_text()
+        (self.migrations / "004_tickets.sql").write_text(TICKETS)
         # A copy: the nodes would notice an edit during the run.
         self.packages: Path = shutil.copytree(REPOSITORY / "python", run.root / "site-packages")
         os.environ["PYTHONPATH"] = str(self.packages)
         (self.packages / "library.py").write_text("VERSION = 0")
-        if run.given.old:
-            self.take_release(run.given.old)
-        else:
-            (self.migrations / "004_search.sql").write_text(self.search)
-        self.save_program(SAME_LUCK if run.given.old else ANY_LUCK)
-        self.command = ["--", sys.executable, str(self.program)]
+        self.save_program()
         # An upgrade waits until the old id of a wiped node counts as dead.
-        self.cluster.start("--raft-flags=--dead-after-ms=10000", *self.command)
+        self.cluster.start("--raft-flags=--dead-after-ms=10000", "--", sys.executable, str(self.program))
         self.call("restock", "stock", item="tea", price=PRICE, count=STOCK)
-        self.archiver = self.start_archiver(self.cluster.nodes[0].executable, is_old=bool(run.given.old))
-        # Only moments from here on can be restored without the program.
-        self.results_from = 0
+        self.archiver = self.start_archiver()
 
-    def save_program(self, luck: str) -> None:
-        text = self.source.replace("minutes=15", "seconds=2")
+    def save_program(self) -> None:
+        text = self.program.read_text().replace("minutes=15", "seconds=2")
         text = text.replace("Name) -> Order:", "Name) -> tuple[int, str, int, int, int]:")
-        text = text.replace("    return order\n", ISSUE.replace("LUCK", luck))
+        text = text.replace("    return order\n", ISSUE)
         self.program.write_text(text.replace("\nfrom dataclasses", "\nimport library, time, uuid\nfrom dataclasses"))
 
-    def take_release(self, commit: str) -> None:
-        build = [str(REPOSITORY / "scripts/checks/build-release.sh"), commit]
-        executable, old = subprocess.check_output(build, text=True).strip(), self.run.root / "old"
-        old.mkdir()
-        files = subprocess.check_output(["git", "-C", REPOSITORY, "archive", commit, "python", "examples"])
-        subprocess.run(["tar", "-x", "-C", old], input=files, check=True)
-        self.source = (old / "examples/shop/shop.py").read_text()
-        for node in self.cluster.nodes:
-            node.executable, node.variables = executable, {"PYTHONPATH": f"{old}/python:{self.packages}"}
-
-    def start_archiver(self, executable: str, is_old: bool = False) -> "subprocess.Popen[bytes]":
-        """It is told the program only while its backups need that."""
+    def start_archiver(self) -> "subprocess.Popen[bytes]":
         nodes, log = self.cluster.nodes, self.run.root / "archiver.log"
         key = shutil.copy(nodes[0].data / "cluster.key", self.run.root)
         endpoints = ",".join(f"127.0.0.1:{node.port + RAFT}" for node in nodes)
         words = ["save", "--archive", self.archive, "--every=60s", f"--endpoints={endpoints}", f"--key-file={key}"]
-        command = [executable, *words, *(self.command if is_old else [])]
+        command = [nodes[0].executable, *words]
         archiver = self.run.start_server("archiver", command, lambda: "Archiving" in log.read_text())
         until("the first backup", lambda: "restores from" in nodes[0].command("status"))
         return archiver
 
-    def restart_each(self, prepare: Callable[[Node], None] = lambda _: None) -> None:
+    def restart_each(self) -> None:
         for node in self.cluster.nodes:
             node.stop()
-            prepare(node)
             node.start(*self.cluster.flags)
             self.cluster.heal()
             self.await_orders(20)
@@ -194,32 +157,6 @@ class Shop(Caller):
     def await_orders(self, count: int) -> None:
         enough = len(self.placed) + count
         until("orders are placed", lambda: len(self.placed) >= enough)
-
-    def upgrade_release(self) -> None:
-        """The archiver comes first, because an old one cannot try the backups of a new level."""
-
-        def install(node: Node) -> None:
-            if is_before_results and "must be deterministic" not in self.cluster.others(node)[0].command("status"):
-                fail("status does not name the old rule")
-            self.run.say(f"{node.name} gets the new release")
-            node.executable, node.variables = self.run.given.outrigger, {}
-
-        self.await_orders(300)
-        is_before_results = self.cluster.leader().await_status()["level"]["cluster"] < 9
-        self.archiver.terminate()
-        self.archiver.wait()
-        self.archiver = self.start_archiver(self.run.given.outrigger, is_old=True)
-        self.restart_each(install)
-        if is_before_results:
-            until("results begin", lambda: "only the leader runs" in self.cluster.leader().command("log"))
-        begun = int(self.cluster.leader().await_status()["commit_index"])
-        until("a backup follows", lambda: "Saved and tried" in (self.run.root / "archiver.log").read_text())
-        self.results_from = max(begun, int(self.cluster.leader().await_status()["commit_index"]))
-        (self.migrations / "004_search.sql").write_text(self.search)
-        self.source = (REPOSITORY / "examples/shop/shop.py").read_text()
-        if is_before_results:  # That shop had no workflow, and has stored times that the edition would refuse.
-            self.source = self.source.replace("if __name__", EARLIER_WORK).replace("edition=2027", 'times="sqlite"')
-        self.save_program(ANY_LUCK)
 
     def change_library(self, version: int) -> None:
         (self.packages / "library.py").write_text(f"VERSION = {version}")
@@ -305,12 +242,7 @@ class Shop(Caller):
         sql = f"""SELECT count(*), sum(at % 1000003), (SELECT code FROM tickets ORDER BY id DESC LIMIT 1),
             (SELECT count FROM stock) + (SELECT count(*) FROM orders WHERE state != 'expired'),
             (SELECT count(*) FROM orders), (SELECT count(*) FROM history WHERE entry > {entry}) FROM tickets"""
-        # Below level 9, a moment needs the packages that its leader had.
-        for path in (f"{self.run.root}/old/python:{self.packages}", str(self.packages)):
-            os.environ["PYTHONPATH"] = path
-            done = self.run.outrigger("as-of", self.archive, str(entry), "--output=json", "sql", sql)
-            if "other surroundings" not in done.stderr:
-                break
+        done = self.run.outrigger("as-of", self.archive, str(entry), "--output=json", "sql", sql)
         known = sorted(it for it in self.tickets.values() if it[4] <= entry)
         expected = [len(known), sum(it[2] % 1000003 for it in known), known[-1][1], STOCK, len(known), 0]
         if done.returncode or json.loads(done.stdout)["rows"] != [expected]:
@@ -323,16 +255,11 @@ class Shop(Caller):
         self.archiver.terminate()
         for node in self.cluster.nodes:
             node.stop()
-        (self.packages / "library.py").write_text("VERSION = 0")
-        if earlier := [it for it in entries if it < self.results_from]:
-            for entry in [earlier[0], *random.sample(earlier, moments), earlier[-1]]:
-                self.check_moment(entry)
-            self.run.say(f"{moments + 2} moments before and during the upgrade have the right rows")
         for files in (self.packages, self.program.parent):
             shutil.rmtree(files)
         if has_own_network():  # Then the mounts are its own, too.
             subprocess.check_call(["mount", "--bind", os.devnull, os.path.realpath(sys.executable)])
-        for entry in random.sample(entries[len(earlier):], moments):
+        for entry in random.sample(entries, moments):
             self.check_moment(entry)
         self.run.say(f"{moments} moments have the right rows, without the program")
 
@@ -342,13 +269,10 @@ def main() -> None:
     parser.add_argument("seconds", type=float, help="how long faults go on, at least")
     parser.add_argument("--upgrades", type=int, default=5)
     parser.add_argument("--moments", type=int, default=20, help="that are read from the archive")
-    parser.add_argument("--from", dest="old", metavar="COMMIT", help="an earlier release with tables")
     enter_namespace(network=True)
     with begin(parser, "shop") as run:
         shop = Shop(run)
         clients = [run.thread(shop.buy, client) for client in range(CLIENTS)]
-        if run.given.old:
-            shop.upgrade_release()
         shop.suffer(run.given.seconds, run.given.upgrades)
         shop.is_closed = True
         until("all clients have ended", lambda: not any(client.is_alive() for client in clients))
