@@ -27,9 +27,9 @@ use crate::encryption::{KeyId, KeyRing, NONCE_BYTES, TAG_BYTES};
 /// Longest datagram, in bytes.
 pub const MAX_DATAGRAM_BYTES: usize = 1_400;
 /// Overhead of an unencrypted datagram, in bytes.
-pub const PLAIN_OVERHEAD_BYTES: usize = HEADER_BYTES + CHECKSUM_BYTES;
+pub(crate) const PLAIN_OVERHEAD_BYTES: usize = HEADER_BYTES + CHECKSUM_BYTES;
 /// Overhead of an encrypted datagram, in bytes.
-pub const SEALED_OVERHEAD_BYTES: usize = HEADER_BYTES + NONCE_BYTES + TAG_BYTES;
+pub(crate) const SEALED_OVERHEAD_BYTES: usize = HEADER_BYTES + NONCE_BYTES + TAG_BYTES;
 /// Version of the format.
 pub const VERSION: u8 = 1;
 
@@ -91,7 +91,7 @@ impl Codec {
 
     /// Returns true if members of the cluster `theirs` can be in the view of this member. A member
     /// without a cluster is compatible with all clusters.
-    pub fn is_compatible(&self, theirs: Option<u128>) -> bool {
+    pub(crate) fn is_compatible(&self, theirs: Option<u128>) -> bool {
         self.cluster.is_none() || theirs.is_none() || self.cluster == theirs
     }
 

@@ -67,7 +67,7 @@ impl KeyRing {
     }
 
     /// Returns the id of the key that encrypts.
-    pub fn sealing_id(&self) -> Option<KeyId> {
+    pub(crate) fn sealing_id(&self) -> Option<KeyId> {
         self.keys.first().map(|key| key.id)
     }
 

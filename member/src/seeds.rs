@@ -87,7 +87,7 @@ impl Resolver {
     }
 
     /// Starts to resolve each seed, except those that are being resolved.
-    pub fn resolve_all(&mut self) {
+    pub(crate) fn resolve_all(&mut self) {
         for state in self.seeds.iter_mut().filter(|state| !state.resolving) {
             state.resolving = true;
             let (seed, sender) = (state.seed.clone(), self.sender.clone());
@@ -100,7 +100,7 @@ impl Resolver {
     }
 
     /// Returns true if each seed has been resolved, or has failed to resolve, at least once.
-    pub fn has_tried_all(&self) -> bool {
+    pub(crate) fn has_tried_all(&self) -> bool {
         self.seeds.iter().all(|state| state.tried)
     }
 
@@ -111,7 +111,7 @@ impl Resolver {
 
     /// Handles a result and returns the addresses to contact. Logs when a seed starts or stops
     /// failing.
-    pub fn on_resolved(&mut self, resolved: Resolved) -> Vec<SocketAddr> {
+    pub(crate) fn on_resolved(&mut self, resolved: Resolved) -> Vec<SocketAddr> {
         let Resolved { seed, outcome } = resolved;
         let state = self.seeds.iter_mut().find(|state| state.seed == seed);
         let was_failing = state.is_some_and(|state| {

@@ -43,13 +43,13 @@ pub struct Saved {
 
 impl Saved {
     /// Returns true if more than half of the reserved block is used.
-    pub fn needs_new_block(&self, used: Incarnation) -> bool {
+    pub(crate) fn needs_new_block(&self, used: Incarnation) -> bool {
         used.0 + BLOCK / 2 > self.reserved.0
     }
 
     /// Reserves a new block above `used`.
     #[must_use]
-    pub fn with_reserved_above(self, used: Incarnation) -> Self {
+    pub(crate) fn with_reserved_above(self, used: Incarnation) -> Self {
         let end = (used.0 + BLOCK).min(Incarnation::MAX.0);
         Self { reserved: self.reserved.max(Incarnation(end)), ..self }
     }

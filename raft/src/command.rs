@@ -36,7 +36,7 @@ pub const HEADER_BYTES: usize = 33;
 /// Longest type of a state machine, in bytes.
 pub(crate) const MAX_MACHINE_BYTES: usize = 255;
 /// Longest payload of an entry with a command.
-pub const MAX_PAYLOAD_BYTES: usize =
+pub(crate) const MAX_PAYLOAD_BYTES: usize =
     HEADER_BYTES + 1 + MAX_CALLER_BYTES + protocol::kv::command::MAX_REQUEST_BYTES;
 /// Longest caller, in bytes.
 pub(crate) const MAX_CALLER_BYTES: usize = u8::MAX as usize;
@@ -175,19 +175,18 @@ impl Command {
     }
 
     /// Reads only the caller of a payload: `NAME#ID` of a token, or the name of a certificate.
-    #[doc(hidden)]
     pub fn caller_of(payload: &[u8]) -> Option<&str> {
         str::from_utf8(parts(payload)?.1?).ok()
     }
 
     /// Turns a record of the state machine into the entry at which the copies are compared.
     #[must_use]
-    pub fn into_comparison(self) -> Self {
+    pub(crate) fn into_comparison(self) -> Self {
         Self { acked_below: 1, ..self }
     }
 
     /// Whether the copies are compared at this entry.
-    pub fn is_comparison(&self) -> bool {
+    pub(crate) fn is_comparison(&self) -> bool {
         self.kind == Kind::Machine && self.acked_below == 1
     }
 
@@ -211,7 +210,7 @@ impl Command {
     }
 
     /// The requested time to live in milliseconds; zero asks for the default.
-    pub fn asked_ttl_ms(&self) -> u64 {
+    pub(crate) fn asked_ttl_ms(&self) -> u64 {
         self.number_in_body()
     }
 

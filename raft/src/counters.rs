@@ -65,7 +65,7 @@ impl Tickets {
     }
 
     /// Number of callers that wait.
-    pub fn outstanding(&self) -> usize {
+    pub(crate) fn outstanding(&self) -> usize {
         Arc::strong_count(&self.0) - 1
     }
 }
@@ -202,7 +202,7 @@ impl Default for Metrics {
 
 impl Metrics {
     /// Counts a client's command that ended after `took`.
-    pub fn note_submit(&self, took: Duration, end: &Result<Submitted, SubmitError>) {
+    pub(crate) fn note_submit(&self, took: Duration, end: &Result<Submitted, SubmitError>) {
         self.submit_seconds.observe(took.as_secs_f64());
         if let Ok(Submitted { outcome: Outcome::Refused(reason), .. }) = end
             && reason.starts_with(protocol::internal::NOT_APPLIED.as_bytes())
@@ -234,7 +234,7 @@ impl Metrics {
     }
 
     /// Counts a client's read that ended after `took`.
-    pub fn note_query(&self, took: Duration, end: &Result<Answer, QueryError>) {
+    pub(crate) fn note_query(&self, took: Duration, end: &Result<Answer, QueryError>) {
         self.query_seconds.observe(took.as_secs_f64());
         let counter = if end.is_ok() { &self.queries.answered } else { &self.queries.failed };
         counter.inc();
@@ -249,7 +249,7 @@ impl Metrics {
     }
 
     /// Records that the log made everything up to `batch` durable. Called by one thread only.
-    pub fn note_sync(&self, batch: BatchNo, cost: SyncCost) {
+    pub(crate) fn note_sync(&self, batch: BatchNo, cost: SyncCost) {
         self.sync_seconds.observe(cost.took.as_secs_f64());
         self.sync_entries.observe(u32::try_from(cost.entries).unwrap_or(u32::MAX).into());
         self.log_grown_bytes.fetch_add(cost.entry_bytes, Ordering::Relaxed);
@@ -259,7 +259,7 @@ impl Metrics {
     }
 
     /// Returns the time since the last progress of the log. Zero if it is idle.
-    pub fn log_stalled(&self) -> Duration {
+    pub(crate) fn log_stalled(&self) -> Duration {
         if self.synced.load(Ordering::Relaxed) >= self.handed.load(Ordering::Relaxed) {
             return Duration::ZERO;
         }

@@ -50,7 +50,6 @@ pub use arguments::matches;
 use error::CliError;
 pub use keeper::LOCK_KEEPER;
 pub use keeper::upload::upload;
-#[doc(hidden)]
 pub use log::ReadArchive;
 use output::Format;
 pub use results::{Each, LogSource, ReadResults};

@@ -120,7 +120,7 @@ impl BodyWriter {
     }
 
     /// Adds an update encoded by [`Update::encode`] if it fits. Returns false if not.
-    pub fn push_encoded(&mut self, encoded: &[u8]) -> bool {
+    pub(crate) fn push_encoded(&mut self, encoded: &[u8]) -> bool {
         let fits = self.bytes.len() + encoded.len() <= self.max_bytes;
         if fits {
             self.bytes.extend_from_slice(encoded);

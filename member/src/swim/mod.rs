@@ -276,7 +276,7 @@ impl Swim {
     }
 
     /// Changes the address at which the other members reach this one.
-    pub fn set_address(&mut self, address: SocketAddr) {
+    pub(crate) fn set_address(&mut self, address: SocketAddr) {
         self.profile.address = address;
         self.announce_profile();
     }

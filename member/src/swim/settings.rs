@@ -6,33 +6,33 @@ use super::suspicion::SUSPICION_MULTIPLIER;
 /// updates can use.
 pub const MAX_MEMBERS: usize = 1_000;
 /// Maximum number of pings that this member sends for other members at a time.
-pub const MAX_RELAYS: usize = 256;
+pub(crate) const MAX_RELAYS: usize = 256;
 /// Maximum number of datagrams in one sync. If the view is longer, the next sync continues it.
 pub const MAX_SYNC_DATAGRAMS: usize = 16;
 /// Maximum number of answers to sync requests per second. Members without an answer ask again
 /// later.
-pub const MAX_SYNC_ANSWERS_PER_SECOND: u32 = 8;
+pub(crate) const MAX_SYNC_ANSWERS_PER_SECOND: u32 = 8;
 
 /// Number of helpers in a probe (k in SWIM).
-pub const INDIRECT_PROBES: usize = 3;
+pub(crate) const INDIRECT_PROBES: usize = 3;
 /// Time between extra messages while there are pending updates, in ms.
 pub const GOSSIP_INTERVAL_MS: u64 = 200;
 /// Number of members that get these extra messages.
-pub const GOSSIP_FANOUT: usize = 3;
+pub(crate) const GOSSIP_FANOUT: usize = 3;
 /// Factor for the number of sends of an update (λ in SWIM).
 const RETRANSMIT_MULTIPLIER: f64 = 3.0;
 /// Time between two syncs with a random member, in ms; varies by 25 %.
-pub const SYNC_INTERVAL_MS: u64 = 10_000;
+pub(crate) const SYNC_INTERVAL_MS: u64 = 10_000;
 /// Time between contacts to seeds and dead members while no other member is alive, in ms; varies by
 /// 25 %.
-pub const ISOLATED_INTERVAL_MS: u64 = 1_000;
+pub(crate) const ISOLATED_INTERVAL_MS: u64 = 1_000;
 /// Number of dead members that are contacted each time.
-pub const DEAD_RETRIES: usize = 3;
+pub(crate) const DEAD_RETRIES: usize = 3;
 /// Time until dead and left members are forgotten, in ms. Must be longer than the longest pause of
 /// a member: after the pause, the member still sends old updates.
-pub const FORGET_AFTER_MS: u64 = 72 * 3_600_000;
+pub(crate) const FORGET_AFTER_MS: u64 = 72 * 3_600_000;
 /// If a timer is late by more than this, in ms, this process was paused.
-pub const PAUSE_THRESHOLD_MS: u64 = 500;
+pub(crate) const PAUSE_THRESHOLD_MS: u64 = 500;
 
 /// Settings of the protocol. The defaults are for a LAN: a dead member is detected in 2 to 4 s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ impl Default for Settings {
 
 /// Returns how often a member sends an update: ⌈λ · ln(`members` + 1)⌉, at least once. `members`
 /// includes this member.
-pub fn retransmits(members: usize) -> u32 {
+pub(crate) fn retransmits(members: usize) -> u32 {
     to_u32((RETRANSMIT_MULTIPLIER * (to_f64(members) + 1.0).ln()).ceil()).max(1)
 }
 

@@ -10,7 +10,7 @@ use crate::compat::Worded;
 use crate::kv::purpose;
 
 /// Most schedules that a node remembers.
-pub const MAX_SCHEDULES: usize = 64;
+pub(crate) const MAX_SCHEDULES: usize = 64;
 /// The schedule of single backups, and of releases that name none.
 pub const UNNAMED: &str = "";
 const MAX_NAME_BYTES: usize = 200;

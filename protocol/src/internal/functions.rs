@@ -14,9 +14,9 @@ pub const BOUNDS_US: [u64; 11] = [
     30_000_000,
 ];
 /// Most failures in [`Functions`].
-pub const MAX_FAILURES: usize = 50;
+pub(crate) const MAX_FAILURES: usize = 50;
 /// A function that has failed so often in a row is broken. Fewer failures can be those of one bad request.
-pub const BROKEN_AFTER: u64 = 3;
+pub(crate) const BROKEN_AFTER: u64 = 3;
 /// Most steps in the journal of a workflow, because each wake-up replays all of it.
 pub const MAX_STEPS: u32 = 1000;
 /// A warning about a function stays for this long after its last cause.

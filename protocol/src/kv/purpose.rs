@@ -28,7 +28,6 @@ impl Command {
     }
 
     /// Returns whether all keys and ranges that it names pass the test. Leases name none.
-    #[doc(hidden)]
     pub fn all_ranges(&self, passes: &mut dyn FnMut(KeyRange) -> bool) -> bool {
         match self {
             Self::Put { key, .. }

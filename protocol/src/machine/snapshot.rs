@@ -24,7 +24,7 @@ use thiserror::Error;
 use super::LogId;
 
 /// Version of the format.
-pub const SNAPSHOT_VERSION: u16 = 1;
+pub(crate) const SNAPSHOT_VERSION: u16 = 1;
 
 const MAGIC: &[u8; 8] = b"OUTRSNAP";
 const HEAD_BYTES: usize = 27;

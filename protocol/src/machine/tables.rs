@@ -70,7 +70,6 @@ pub fn is_name(name: &str) -> bool {
 }
 
 /// Returns the first word of a command or query, and the rest.
-#[doc(hidden)]
 pub fn split_name(text: &str) -> (&str, &str) {
     let text = text.trim_start_matches('\u{feff}').trim_ascii();
     let end = text.find(|it: char| it == '{' || it.is_ascii_whitespace());

@@ -17,9 +17,9 @@ use crate::compat::Worded;
 
 /// Default log filter. The storage engine logs warnings only. Lines of tarpc are hidden: they name
 /// neither the call nor the peer, and our code logs each error.
-pub const DEFAULT_FILTER: &str = "info,fjall=warn,lsm_tree=warn,tarpc=off";
+pub(crate) const DEFAULT_FILTER: &str = "info,fjall=warn,lsm_tree=warn,tarpc=off";
 /// Longest filter, in bytes.
-pub const MAX_FILTER_BYTES: usize = 1024;
+pub(crate) const MAX_FILTER_BYTES: usize = 1024;
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 

@@ -83,7 +83,6 @@ where
 ///
 /// # Errors
 /// See [`ConnectError`].
-#[doc(hidden)]
 pub async fn connect_sharing<Req, Resp, C, D, E>(
     endpoint: &Endpoint,
     credentials: Option<&Credentials>,

@@ -53,7 +53,6 @@ pub(crate) fn sharing<T>(frame: BytesMut, decode: impl FnOnce(&[u8]) -> T) -> T 
 ///
 /// # Errors
 /// The field has no bytes.
-#[doc(hidden)]
 pub fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
     deserializer.deserialize_bytes(Field)
 }
@@ -90,7 +89,6 @@ impl<'de> Visitor<'de> for Field {
 ///
 /// # Errors
 /// Those of the serializer.
-#[doc(hidden)]
 pub fn lent<S: Serializer>(field: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
     if field.len() < SHARED_BYTES {
         return serializer.serialize_bytes(field);

@@ -22,7 +22,6 @@ const KEEPALIVE_PROBES: u32 = 3;
 ///
 /// # Errors
 /// The name has no address, or the name server fails.
-#[doc(hidden)]
 pub async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     #[cfg(feature = "resolver")]
     return super::resolver::resolve(address).await;

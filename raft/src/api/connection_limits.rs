@@ -25,7 +25,7 @@ const MAX_UNAUTHENTICATED: u64 = 256;
 const OWN_FILES: u64 = 64;
 /// Longest time that sent bytes may stay without acknowledgement, in milliseconds. A client that
 /// reads nothing must not occupy a connection forever.
-pub const WRITE_TIMEOUT_MS: u32 = 30_000;
+pub(crate) const WRITE_TIMEOUT_MS: u32 = 30_000;
 
 /// The same as [`Listener::next_connection`].
 pub async fn accept(listener: &Listener) -> Io {
@@ -33,7 +33,7 @@ pub async fn accept(listener: &Listener) -> Io {
 }
 
 /// Returns how many connections a port keeps for health checks, beyond its `limit` for clients.
-pub fn for_health_checks(limit: usize) -> usize {
+pub(crate) fn for_health_checks(limit: usize) -> usize {
     (limit / 16).max(2)
 }
 
@@ -46,7 +46,7 @@ pub(crate) fn for_watchers(http: usize) -> usize {
 }
 
 /// Closes the connection if the client reads no answer for `timeout_ms`.
-pub fn close_if_unread(io: &Io, timeout_ms: u32) {
+pub(crate) fn close_if_unread(io: &Io, timeout_ms: u32) {
     if let Some(stream) = io.tcp()
         && let Err(error) = limit_unacknowledged(stream, timeout_ms)
     {

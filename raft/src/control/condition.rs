@@ -71,7 +71,6 @@ impl Condition {
     }
 
     /// Returns who holds the level and who does not, and how to let go.
-    #[doc(hidden)]
     pub fn hold_warning(&self, status: &Status) -> Option<String> {
         let mut holders: Vec<_> = self.holders().collect();
         holders.first()?;
@@ -108,7 +107,7 @@ impl Condition {
     }
 
     /// Returns a sentence about files of the program that the cluster does not run.
-    pub fn program_warning(&self) -> Option<String> {
+    pub(crate) fn program_warning(&self) -> Option<String> {
         let ProgramStatus { cluster, offer, stage, .. } = &self.program;
         let (ready, missing) = match stage {
             Stage::Refused(reason) => {
@@ -132,7 +131,7 @@ impl Condition {
     }
 
     /// Returns a sentence for each wrong clock.
-    pub fn clock_warnings(&self) -> Vec<String> {
+    pub(crate) fn clock_warnings(&self) -> Vec<String> {
         let wrong = self.clocks.iter().filter(|(.., ms)| ms.unsigned_abs() > TOLERANCE_MS);
         let mut warnings: Vec<String> = wrong
             .map(|(_, name, offset_ms)| {

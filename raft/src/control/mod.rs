@@ -50,7 +50,7 @@ pub use self::reports::Majority;
 pub(crate) use self::reports::{Reports, Said};
 pub(crate) use self::results::mark;
 pub(crate) use self::rollout::obstacle;
-pub use self::switches::{Standing, Wish};
+pub(crate) use self::switches::Standing;
 pub(crate) use self::timers::clock_step;
 pub(crate) use self::upgrade::standing;
 pub(crate) use self::view::View;

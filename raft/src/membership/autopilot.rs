@@ -19,13 +19,13 @@ use self::change::{Situation, largest_odd, next_change};
 use crate::consensus::{Index, Membership, NodeId, NodeInfo, RoleName, Status};
 
 /// Default time for which a learner must be caught up and alive before it becomes a voter, in ms.
-pub const PROMOTE_AFTER_MS: u32 = 2000;
+pub(crate) const PROMOTE_AFTER_MS: u32 = 2000;
 /// Default time after which an unreachable node is removed, in ms.
-pub const DEAD_AFTER_MS: u32 = 30_000;
+pub(crate) const DEAD_AFTER_MS: u32 = 30_000;
 /// The leader forgets a leave request after this many missing repetitions.
-pub const MISSED_LEAVE_REQUESTS: u32 = 10;
+pub(crate) const MISSED_LEAVE_REQUESTS: u32 = 10;
 /// Nodes that ask to leave within this time of each other are removed together.
-pub const LEAVE_SETTLE: Duration = Duration::from_millis(300);
+pub(crate) const LEAVE_SETTLE: Duration = Duration::from_millis(300);
 
 /// The leader's answer to a node that asks to leave.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

@@ -329,7 +329,6 @@ pub fn exists(directory: &Path) -> bool {
 }
 
 /// Whether the node in this directory has finished a start. Until then, `--load` begins again.
-#[doc(hidden)]
 pub fn has_started(directory: &Path) -> bool {
     let file = directory.join("identity");
     let bytes = read(&RealDisk, &file, MAX_FILE_BYTES);
@@ -337,7 +336,6 @@ pub fn has_started(directory: &Path) -> bool {
 }
 
 /// Whether the node in this directory has started in a cluster. A damaged identity counts as that.
-#[doc(hidden)]
 pub fn has_cluster(directory: &Path) -> bool {
     has_started(directory) && !waits_for_cluster(directory)
 }

@@ -122,7 +122,7 @@ impl Node {
     }
 
     /// Returns a receiver that changes when an accepted cluster key is removed.
-    pub fn key_removals(&self) -> watch::Receiver<()> {
+    pub(crate) fn key_removals(&self) -> watch::Receiver<()> {
         self.key_removals.subscribe()
     }
 
@@ -136,19 +136,19 @@ impl Node {
     }
 
     /// Waits until the cluster is known.
-    pub async fn known_cluster(&self) -> u128 {
+    pub(crate) async fn known_cluster(&self) -> u128 {
         let mut cluster = self.cluster.subscribe();
         let known = cluster.wait_for(Option::is_some).await;
         known.expect("the sender lives in self").expect("waited for")
     }
 
     /// Records that a cluster exists, so that this node does not create a second one.
-    pub fn note_discovered_cluster(&self, cluster: u128) {
+    pub(crate) fn note_discovered_cluster(&self, cluster: u128) {
         self.discovered_cluster.send_replace(Some(cluster));
     }
 
     /// Waits until a cluster is known to exist.
-    pub async fn discovered_cluster(&self) -> u128 {
+    pub(crate) async fn discovered_cluster(&self) -> u128 {
         let mut cluster = self.discovered_cluster.subscribe();
         let heard = cluster.wait_for(Option::is_some).await;
         heard.expect("the sender lives in self").expect("waited for")

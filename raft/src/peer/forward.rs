@@ -14,7 +14,7 @@ use crate::peer::peer_contract::{
 };
 
 /// Maximum number of requests in a batch.
-pub const BATCH_ITEMS: usize = 256;
+pub(crate) const BATCH_ITEMS: usize = 256;
 /// When a batch has this many bytes, the next request starts a new batch. The last request of a
 /// batch can exceed this limit. The batch still fits into a frame.
 const BATCH_BYTES: usize = 1024 * 1024;
@@ -93,7 +93,7 @@ impl ForwardItem {
     }
 
     /// Returns whether the caller no longer waits.
-    pub fn is_abandoned(&self) -> bool {
+    pub(crate) fn is_abandoned(&self) -> bool {
         self.caller.is_closed()
     }
 
@@ -146,7 +146,7 @@ pub(crate) fn result_bytes(response: &ForwardResponse) -> usize {
 
 /// Removes results that do not fit into one answer. For a command, the client then learns only that
 /// it was applied. A read fails with `Busy`.
-pub fn bound_answer<'a>(responses: impl IntoIterator<Item = &'a mut ForwardResponse>) {
+pub(crate) fn bound_answer<'a>(responses: impl IntoIterator<Item = &'a mut ForwardResponse>) {
     let mut room_bytes = MAX_ANSWER_BYTES;
     let mut fits = |outcome: &Outcome| {
         let (Outcome::Done(result) | Outcome::Refused(result)) = outcome else { return true };
@@ -168,7 +168,7 @@ pub fn bound_answer<'a>(responses: impl IntoIterator<Item = &'a mut ForwardRespo
 }
 
 /// Sends a batch, and gives each answer to its caller as it arrives.
-pub async fn send_batch(client: PeerServiceClient, batch: Vec<ForwardItem>) {
+pub(crate) async fn send_batch(client: PeerServiceClient, batch: Vec<ForwardItem>) {
     let now = Instant::now();
     let timeout = batch.iter().map(|item| item.due.saturating_duration_since(now)).max();
     let split = |ForwardItem { request, due, caller }| {

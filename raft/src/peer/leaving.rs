@@ -23,7 +23,7 @@ use crate::pipeline::ask;
 use crate::pipeline::digest_entries::EntriesEvent;
 
 /// Interval between two requests to the leader. The leader drops a request that is not repeated.
-pub const LEAVE_REQUEST_INTERVAL: Duration = Duration::from_millis(200);
+pub(crate) const LEAVE_REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A refusal is final after this time. Until then, other nodes that leave may change it.
 pub(crate) const REFUSAL_FINAL_AFTER: Duration = Duration::from_secs(2);

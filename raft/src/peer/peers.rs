@@ -113,13 +113,13 @@ impl Peers {
     }
 
     /// Opens and closes connections as the new configuration requires.
-    pub fn follow_membership(&mut self, membership: Membership) {
+    pub(crate) fn follow_membership(&mut self, membership: Membership) {
         self.membership = membership;
         self.refresh();
     }
 
     /// Uses the addresses that gossip knows.
-    pub fn follow_gossip(&mut self, addresses: BTreeMap<NodeId, String>) {
+    pub(crate) fn follow_gossip(&mut self, addresses: BTreeMap<NodeId, String>) {
         if addresses != self.gossiped {
             self.gossiped = addresses;
             self.refresh();
@@ -164,7 +164,7 @@ impl Peers {
     }
 
     /// Closes the connections to nodes that were removed some time ago. Updates the routes.
-    pub fn close_removed(&mut self) {
+    pub(crate) fn close_removed(&mut self) {
         let now = Instant::now();
         let before = self.links.len();
         self.links.retain(|_, link| link.closes_at.is_none_or(|until| now < until));

@@ -98,7 +98,7 @@ impl Backlog {
     }
 
     /// Counts an answer to a read like [`Self::hold`], except refusals, which are short.
-    pub fn hold_outcome(&self, outcome: Outcome) -> Option<Outcome> {
+    pub(crate) fn hold_outcome(&self, outcome: Outcome) -> Option<Outcome> {
         match outcome {
             Outcome::Done(result) => self.hold(result).map(Outcome::Done),
             Outcome::Refused(_) | Outcome::AlreadyApplied => Some(outcome),
@@ -107,7 +107,7 @@ impl Backlog {
 
     /// Counts a payload only in the total, not for a connection. Returns `None` if the total is at
     /// its limit.
-    pub fn hold_in_total(total_bytes: &Arc<AtomicUsize>, payload: Bytes) -> Option<Bytes> {
+    pub(crate) fn hold_in_total(total_bytes: &Arc<AtomicUsize>, payload: Bytes) -> Option<Bytes> {
         let is_full = total_bytes.load(Ordering::Relaxed) >= MAX_TOTAL_BYTES;
         if is_full { None } else { Self::new(Arc::clone(total_bytes)).hold(payload) }
     }

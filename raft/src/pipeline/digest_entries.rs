@@ -26,7 +26,6 @@ use protocol::client::{QueryError, SubmitError};
 use tokio::sync::oneshot;
 
 pub(crate) use self::events::Content;
-#[doc(hidden)]
 pub use self::events::Signed;
 pub use self::events::{EntriesActions, EntriesEvent, ExtraEvent, FetchFor, Submission};
 pub use self::freshness::{AgedMark, CopyAge, Mark};

@@ -56,7 +56,7 @@ impl Pending {
 
     /// Removes and returns the caller of the committed entry `id`. A caller with the same index and
     /// another term gets an error: its entry was replaced, so its command is never applied.
-    pub fn take_committed(&mut self, id: LogId, leader: Option<NodeId>) -> Option<Waiting> {
+    pub(crate) fn take_committed(&mut self, id: LogId, leader: Option<NodeId>) -> Option<Waiting> {
         let mut own = None;
         while let Some(((index, term), waiting)) =
             self.by_place.pop_first_if(|(index, _)| index <= id.index)
@@ -75,7 +75,7 @@ impl Pending {
     }
 
     /// Removes and returns the callers of the entries up to `last`, which a snapshot has replaced.
-    pub fn take_replaced(&mut self, last: Index) -> Vec<Waiting> {
+    pub(crate) fn take_replaced(&mut self, last: Index) -> Vec<Waiting> {
         self.by_place.take_below((last.next(), Term::default()))
     }
 

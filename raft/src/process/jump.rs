@@ -43,10 +43,8 @@ const MAX_CLOCK_US: u64 = 3 << 51;
 /// No replay adds so many entries. So a snapshot that is this far beyond the old log has the new index.
 const FAR: u64 = 1 << 20;
 /// The highest index that an operator may choose.
-#[doc(hidden)]
 pub const MAX_FIRST_INDEX: u64 = MAX_CLOCK_US;
 /// With `--load`: the index at which the new cluster continues, in place of one from the clock.
-#[doc(hidden)]
 pub const FIRST_INDEX_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_FIRST_INDEX";
 
 /// A jump that has not happened yet.

@@ -7,7 +7,6 @@ mod error;
 pub mod joining;
 mod jump;
 pub(crate) mod last_snapshot;
-#[doc(hidden)]
 pub mod level_hold;
 mod load;
 mod log_events;
@@ -40,9 +39,7 @@ pub use self::drain::ARCHIVER_VARIABLE;
 pub use self::error::RunError;
 pub use self::main::main;
 pub use self::stored::{StorageOptions, Stored};
-#[doc(hidden)]
 pub use jump::{FIRST_INDEX_VARIABLE, MAX_FIRST_INDEX};
-#[doc(hidden)]
 pub use replay::SCRATCH_VARIABLE;
 
 use self::start::Opened;
@@ -56,7 +53,6 @@ use crate::settings::Config;
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A supervisor says in this variable how many milliseconds after its signal it kills the node.
-#[doc(hidden)]
 pub const GRACE_VARIABLE: &str = "SUPERVISOR_GRACE_MS";
 
 /// Exists in the directory of `raft` until a loaded state has got its new indexes.
@@ -69,7 +65,6 @@ fn grace() -> Duration {
 }
 
 /// Returns the longest wait for running effects before a stop: what the grace time leaves.
-#[doc(hidden)]
 pub fn effects_grace() -> Duration {
     let grace = grace();
     grace.saturating_sub(STOP_TIMEOUT).max(grace / 2)

@@ -32,7 +32,6 @@ use crate::pipeline::snapshot_capture::{Relabelling, SnapshotRequest};
 use crate::settings::Config;
 
 /// Makes the node a scratch node. Its queries have this time, in milliseconds since 1970.
-#[doc(hidden)]
 pub const SCRATCH_VARIABLE: &str = protocol::internal::SCRATCH_VARIABLE;
 
 pub(super) fn scratch_time_ms() -> Option<u64> {

@@ -17,7 +17,6 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::consensus::{Envelope, Event, Index, MachineState, Message, NodeId, RoleName};
 use crate::counters::Metrics;
-use crate::fatal::FatalError;
 use crate::membership::autopilot::GossipMember;
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::Senders;
@@ -39,7 +38,7 @@ use crate::wal::Writer;
 
 /// Maximum number of events that wait for a stage. If the queue is full, clients get `Busy`, and
 /// other senders wait.
-pub const QUEUE_EVENTS: usize = 4096;
+pub(crate) const QUEUE_EVENTS: usize = 4096;
 /// Maximum number of events that a stage handles at once.
 const BATCH_EVENTS: usize = 1024;
 

@@ -63,7 +63,7 @@ pub const MAX_REMEMBERED_COMMANDS: usize = 1024 * 1024;
 /// Maximum size of the results that are kept for duplicates. Beyond it, the oldest are dropped.
 pub const MAX_RESULT_BYTES: usize = 16 * 1024 * 1024;
 /// Default time to live of an unused session: one hour of log time, in milliseconds.
-pub const DEFAULT_TTL_MS: u64 = 60 * 60 * 1000;
+pub(crate) const DEFAULT_TTL_MS: u64 = 60 * 60 * 1000;
 /// Maximum time to live of an unused session: one day of log time, in milliseconds.
 pub const MAX_TTL_MS: u64 = 24 * DEFAULT_TTL_MS;
 

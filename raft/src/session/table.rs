@@ -223,7 +223,7 @@ impl SessionTable {
 
     /// Up to this entry, the list of commands that must not be applied may be incomplete: the log
     /// began after it, or was compacted.
-    pub fn skips_known_after(&self) -> Index {
+    pub(crate) fn skips_known_after(&self) -> Index {
         self.skips_known_after
     }
 

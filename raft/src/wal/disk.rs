@@ -113,7 +113,6 @@ pub trait DiskFile: Send + Sync {
     ///
     /// # Errors
     /// The same.
-    #[doc(hidden)]
     fn write_past_cache(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.write_at(bytes, offset)
     }

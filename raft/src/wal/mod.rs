@@ -61,7 +61,7 @@ use self::frame::FrameBuffer;
 use self::log::Log;
 use self::prepare::Preparer;
 use self::record::{Record, records_of};
-pub use self::segment::SEGMENT_MIB;
+pub(crate) use self::segment::SEGMENT_MIB;
 use self::segment::{Identity, MIN_FILE_BYTES, Segment};
 use crate::consensus::{BatchNo, HardState, Index, LogId, Persist, SnapshotMeta};
 

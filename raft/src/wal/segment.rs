@@ -18,7 +18,7 @@ use super::prepare::{Prepared, Preparer};
 use super::record::{Record, SegmentStart, State};
 
 /// Default size of a segment, in MiB.
-pub const SEGMENT_MIB: u64 = 64;
+pub(crate) const SEGMENT_MIB: u64 = 64;
 /// Minimum size of a segment file, in bytes.
 pub(super) const MIN_FILE_BYTES: u64 = 4096;
 /// A frame of this size displaces earlier ones in the kernel's cache.

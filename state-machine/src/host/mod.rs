@@ -40,7 +40,7 @@ pub use waiting::MAX_WAITING_BATCHES;
 use waiting::{Batch, WaitingBatches};
 
 /// How long a batch waits for its predecessor before it is refused.
-pub const PREDECESSOR_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const PREDECESSOR_WAIT: Duration = Duration::from_secs(1);
 
 /// Maximum total size of the results in one answer. Further results become
 /// [`CommandResult::Skipped`], and are in the answer to a repetition of the batch.
@@ -338,7 +338,7 @@ impl<M: Machine, T> Host<M, T> {
     }
 
     /// Returns when [`Host::expire`] has to be called next.
-    pub fn next_expiry(&self) -> Option<Instant> {
+    pub(crate) fn next_expiry(&self) -> Option<Instant> {
         [self.waiting.next_expiry(), self.snapshot_expiry(), self.kept.next_expiry()]
             .into_iter()
             .flatten()

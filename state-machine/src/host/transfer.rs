@@ -91,7 +91,9 @@ impl<M: Machine, T> Host<M, T> {
     }
 
     /// Saves the state after the entry `index` for a comparison. The inner error says why not.
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    /// The state machine has failed.
     pub fn comparable(&self, index: u64) -> Result<Worded<Comparable>, MachineError> {
         let applied = self.machine.applied().index;
         if applied != index {

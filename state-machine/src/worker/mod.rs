@@ -31,7 +31,7 @@ use crate::machine::{Machine, MachineError};
 use crate::mutex::locked;
 
 /// Maximum number of queued calls.
-pub const MAX_QUEUED_CALLS: usize = 1024;
+pub(crate) const MAX_QUEUED_CALLS: usize = 1024;
 
 /// Maximum total size of queued requests (64 MiB).
 pub const MAX_QUEUED_BYTES: usize = 64 << 20;

@@ -69,7 +69,7 @@ impl Connections {
 
     /// Sets the longest wait for the head of a request. An idle connection stays open this long.
     #[must_use]
-    pub fn with_head_timeout(self, head_timeout: Duration) -> Self {
+    pub(crate) fn with_head_timeout(self, head_timeout: Duration) -> Self {
         Self { head_timeout, ..self }
     }
 

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use protocol::etcd::Request;
 use protocol::etcd::inquiry::{Frame, Inquiry, Part, Scanned};
 use protocol::etcd::messages::{TxnRequest, TxnResponse};
-use protocol::etcd::Request;
 use tokio::time::{sleep, timeout};
 
 use super::{Source, StoreClient, StoreError};
@@ -49,7 +49,7 @@ impl StoreClient<'_> {
         let is_here = source == home || leads();
         let mut scan = Scan { server: self.server.clone(), home, id, step: 0, is_open: is_here };
         let first = Inquiry::open(txn.clone(), is_here.then_some(id));
-        let mut scanned = match self.inquire(deadline, (source, Index(0)), first).await {
+        let mut scanned: Scanned = match self.inquire(deadline, (source, Index(0)), first).await {
             Err(refused @ StoreError::Refused(_)) => {
                 scan.is_open = false;
                 return Err(refused);

@@ -143,7 +143,7 @@ impl Receiver {
 
     /// Deletes partly received snapshots whose transfer does not continue. Runs until the process
     /// ends.
-    pub async fn drop_stalled_transfers(&self) {
+    pub(crate) async fn drop_stalled_transfers(&self) {
         let mut progress = None;
         loop {
             tokio::time::sleep(STALL_CHECK_INTERVAL).await;

@@ -44,7 +44,6 @@ pub use self::events::{
 pub use self::events::{Detail, LinkCall, LinkEvent};
 pub use self::health::MACHINE_TIMEOUT;
 pub use self::reads::{Read, Reads};
-#[doc(hidden)]
 pub use self::switch::Passed;
 pub use crate::control::{Findings, Raised, Versions};
 

@@ -156,7 +156,6 @@ impl DigestCommits {
     }
 
     /// Sets what the data directory says at the start.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_passed(mut self, passed: Option<Passed>) -> Self {
         self.switching.passed = passed;

@@ -15,7 +15,6 @@ impl DigestCommits {
     }
 
     /// Sets whether the last process has left a state that must not be used.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_doubt(mut self, is_doubted: bool) -> Self {
         self.checks.results.doubt.is_doubted = is_doubted;

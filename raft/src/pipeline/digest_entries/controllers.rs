@@ -16,7 +16,6 @@ use crate::membership::starts::Starts;
 
 impl DigestEntries {
     /// Sets what tells whether an operator holds the level on this node.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_level_hold(mut self, holds: Arc<AtomicBool>) -> Self {
         self.controllers.level.holds = holds;
@@ -24,7 +23,6 @@ impl DigestEntries {
     }
 
     /// Lets the first command of a new cluster wait until results are checked. That needs greetings.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_first_command_delayed(mut self, is_delayed: bool) -> Self {
         self.controllers.level.delays_commands = is_delayed;
@@ -47,7 +45,6 @@ impl DigestEntries {
     }
 
     /// Handles an event whose actions can wait for the next tick.
-    #[doc(hidden)]
     pub fn handle_extra(&mut self, event: ExtraEvent) {
         match event {
             ExtraEvent::Agenda(index, agenda) => {
@@ -124,13 +121,11 @@ impl DigestEntries {
     }
 
     /// Removes the newest plea of this node, and returns it with the leader that must get it.
-    #[doc(hidden)]
     pub fn take_plea(&mut self) -> Option<(NodeId, Plea)> {
         self.plea.take()
     }
 
     /// Returns what the checks of results have found. Answer a doubt with [`ExtraEvent::DoubtNoted`].
-    #[doc(hidden)]
     pub fn result_news(&mut self) -> ResultNews {
         let (controllers, view) = self.view();
         let news = controllers.results.news(&view);

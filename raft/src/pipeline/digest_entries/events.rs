@@ -71,7 +71,7 @@ impl Signed {
 
     /// Returns the entry for this change, which names no caller and for which nobody waits.
     pub fn lineage(change: Change, timeout_ticks: u64) -> Self {
-        let (reply, _) = tokio::sync::oneshot::channel();
+        let (reply, _) = oneshot::channel();
         let entry = Box::new(Tagged::Lineage(change));
         Self { caller: None, content: Content::Tagged(entry, timeout_ticks, reply) }
     }
@@ -276,10 +276,8 @@ pub enum ExtraEvent {
     /// What the state machine has listed. `None` if it keeps no failed work.
     FailedWork(Option<Box<Worded<Listing>>>),
     /// An entry that names its caller. The next [`handle`](super::DigestEntries::handle) takes it.
-    #[doc(hidden)]
     Signed(Signed),
     /// Gets what the log has decided about clients, and whether this node leads and knows all of it.
-    #[doc(hidden)]
     Access(Reply<(Arc<Access>, bool)>),
     /// Gets the pauses and the rollbacks, and the newest version.
     Brakes(Reply<(Brakes, Option<Version>)>),

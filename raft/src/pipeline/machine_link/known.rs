@@ -78,7 +78,7 @@ impl KnownMachine {
     ///
     /// # Errors
     /// The reason, for the client.
-    pub fn check_type(&self, for_kv: bool, cluster: &str) -> Worded<()> {
+    pub(crate) fn check_type(&self, for_kv: bool, cluster: &str) -> Worded<()> {
         let name = if cluster.is_empty() { self.name.as_deref() } else { Some(cluster) };
         match name {
             Some(name) if for_kv && !Capabilities::of_type(name).has_keys() => Err(format!(
@@ -90,12 +90,12 @@ impl KnownMachine {
     }
 
     /// Whether this is another state machine than that of the cluster (empty if unknown).
-    pub fn is_of_another_type(&self, cluster: &str) -> bool {
+    pub(crate) fn is_of_another_type(&self, cluster: &str) -> bool {
         !cluster.is_empty() && self.name.as_ref().is_some_and(|ours| ours != cluster)
     }
 
     /// Returns whether the state machine must check this command before it is proposed.
-    pub fn validates(&self, command: &Bytes) -> bool {
+    pub(crate) fn validates(&self, command: &Bytes) -> bool {
         self.validate_from_bytes.is_some_and(|from_bytes| command.len() as u64 >= from_bytes)
     }
 

@@ -39,7 +39,7 @@ use self::taking::TakeError;
 /// Interval between two checks of the schedule.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum number of operators that wait for a snapshot.
-pub const MAX_SNAPSHOT_REQUESTS: usize = 16;
+pub(crate) const MAX_SNAPSHOT_REQUESTS: usize = 16;
 /// Backoff after a failure.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_mins(2);

@@ -145,7 +145,7 @@ impl Store {
     }
 
     /// Deletes a partly received snapshot. Call it only while none is being received.
-    pub fn discard_part(&self) {
+    pub(crate) fn discard_part(&self) {
         self.discard(&self.part_path());
     }
 

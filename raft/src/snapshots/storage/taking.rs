@@ -69,7 +69,7 @@ impl Store {
     ///
     /// # Errors
     /// `state` is damaged or cannot be read, or the disk fails. The store has no new snapshot.
-    pub fn copy_state(
+    pub(crate) fn copy_state(
         &self,
         mut state: SnapshotReader,
         meta: &SnapshotMeta,
