@@ -197,7 +197,7 @@ def test_sandbox_begins_with_an_export_and_at_a_time(verdicts: Verdicts, shared_
 
         verdicts.compare("rows", *(json.dumps(it.sql("SELECT * FROM notes")) for it in (node, box)))
         assert box.now == start
-        assert box.call(cases.context)["now"] == "2126-03-29 04:32:03.004000Z"
+        assert box.call(cases.context)["now"] == "2126-03-29 04:32:03.004"
     verdicts.check(least_equal=1)
 
 
