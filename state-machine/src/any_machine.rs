@@ -49,6 +49,11 @@ impl AnyMachine {
     pub fn lacks_program(&self) -> Option<&str> {
         self.0.lacks_program()
     }
+
+    /// Returns what an operator must do, if its tables are not admitted.
+    pub(crate) fn step_to_admission(&self) -> Option<String> {
+        self.0.step_to_admission()
+    }
 }
 
 /// Holds the state machine that gets the calls.
@@ -65,6 +70,10 @@ pub(crate) trait Holder: DerefMut<Target = dyn Machine> + Send + 'static {
     fn keep_tables(&mut self) {}
 
     fn lacks_program(&self) -> Option<&str> {
+        None
+    }
+
+    fn step_to_admission(&self) -> Option<String> {
         None
     }
 }

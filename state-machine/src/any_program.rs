@@ -87,6 +87,10 @@ impl<L: Launcher> Holder for Chosen<L> {
         if let Self::WithTables(machine) = self { machine.lacks_program() } else { None }
     }
 
+    fn step_to_admission(&self) -> Option<String> {
+        if let Self::WithTables(machine) = self { machine.step_to_admission() } else { None }
+    }
+
     fn start_machine(&mut self, owner: &Attachment) -> Result<(), MachineError> {
         if self.lacks_program().is_some() {
             return Ok(());

@@ -86,6 +86,7 @@ pub use process::{main, open_and_serve, serve};
 #[cfg_attr(not(clippy), doc(hidden))]
 pub use tables::{
     CHECKED_VARIABLE, WARNINGS_QUERY, bytes_of_tables, check_room, simulation::simulate_tables,
+    step_to_edition,
 };
 #[cfg_attr(not(clippy), doc(hidden))]
 pub use trials::executable::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, has_versions};

@@ -151,8 +151,10 @@ impl<M: Machine> Connection<M> {
         self.check_attached(boot)?;
         let describe = |it: &M| {
             let mut description = Description::new(it.surroundings(), it.is_durable());
-            let lacks_program = (it as &dyn Any).downcast_ref().and_then(AnyMachine::lacks_program);
-            description.lacks_program = lacks_program.map(str::to_owned);
+            if let Some(machine) = (it as &dyn Any).downcast_ref::<AnyMachine>() {
+                description.lacks_program = machine.lacks_program().map(str::to_owned);
+                description.not_admitted = machine.step_to_admission();
+            }
             description
         };
         let asked = self.machine.ask(0, move |host| {

@@ -167,6 +167,7 @@ impl Deployment<'_> {
             earlier::check(&self.project.secrets, &facts, &self.given.earlier_secret)?;
         self.check_lineage()?;
         self.check_members()?;
+        self.check_new_release()?;
         self.check_hosts()?;
         self.check_ports()?;
         self.check_bucket()?;
@@ -209,6 +210,12 @@ impl Deployment<'_> {
         }
         self.doubt = commit.as_ref().and_then(|commit| past.doubt(settings.directory(), commit));
         Ok(())
+    }
+
+    /// The restarts come before the switch, so a new version cannot bring what they need.
+    fn check_new_release(&mut self) -> Result<()> {
+        let running = self.hosts.iter_mut().filter(|it| it.facts.node.is_some());
+        each(running, |host| host.tell(&Request::CheckNewRelease)).map(drop)
     }
 
     /// The list only adds, so that an old branch removes no node.

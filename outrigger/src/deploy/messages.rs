@@ -33,6 +33,8 @@ pub(super) enum Request {
         address: IpAddr,
         web_port: Option<u16>,
     },
+    /// Refuses unless the running node could be restarted with this release of Outrigger.
+    CheckNewRelease,
     /// Writes, reads and deletes a file there, as a node would. Returns the ids of the clusters that have an archive there.
     TryBucket(BucketAccess),
     /// Returns their [`Folders`](crate::backups::succession::Folders), which costs further requests.

@@ -14,6 +14,7 @@
 //! | [`switch`] | offers a version, and waits until the cluster runs it |
 //! | [`deployed`] | the dry run and the switch as two steps, for `deploy` |
 //! | [`restart`] | restarts the nodes, for everything that is not a version |
+//! | [`new_release`] | what a running node must have before it gets this release |
 //! | [`snapshot`] | the snapshots of a restart, and of `save` |
 //! | [`check`] | `outrigger check`, which tries a program without a cluster |
 //! | [`level`] | `outrigger level`, which keeps the way back to the previous Outrigger open |
@@ -29,6 +30,7 @@ mod dry_run;
 mod findings;
 mod history;
 pub(crate) mod level;
+pub(crate) mod new_release;
 pub(crate) mod nodes;
 mod objection;
 mod probe;
@@ -115,6 +117,7 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
         }
         // Otherwise they would count as broken, and their state would not be saved.
         cluster_readiness::wait_for_starting(&found.description).await;
+        new_release::check_level(&found.description).await?;
         let cluster = found.description.clone();
         let upgrading = async {
             if upgrade.program.is_empty() {
@@ -184,6 +187,7 @@ impl Upgrade {
             None => {}
         }
         if self.dry_run {
+            new_release::check_edition(&found.description).await?;
             print("Without --dry-run, the nodes are restarted one after the other.\n");
             return Ok(());
         }

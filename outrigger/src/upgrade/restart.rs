@@ -9,7 +9,7 @@ use protocol::machine::KV_TYPE;
 use tokio::time::sleep;
 
 use super::snapshot::{client_of, commit_index, take_snapshot};
-use super::{INTERVAL, STALL_LIMIT};
+use super::{INTERVAL, STALL_LIMIT, new_release};
 use crate::os::output::print;
 use crate::supervisor::cluster_readiness::{self, CatchUp, PROGRAM_FAILS_AFTER, Problem};
 use crate::supervisor::commands;
@@ -31,6 +31,7 @@ pub(super) async fn one_by_one(
     program: &[String],
     saves_state: bool,
 ) -> Result<()> {
+    new_release::check_edition(&found.description).await?;
     let problems = cluster_readiness::problems(&found.description, 0).await;
     let voters: Vec<_> = problems.iter().filter(|problem| problem.votes).collect();
     if voters.len() > 1 || voters.iter().any(|voter| voter.node.is_none()) {

@@ -14,11 +14,12 @@ use protocol::internal::orders::{Answer, Batch, Order, Piece, Ran, Repeated, Rep
 use protocol::internal::proof::{self, Proof};
 use protocol::level::Level;
 use protocol::machine::agenda::{Position, Report, Review};
-use protocol::machine::calls::Call;
+use protocol::machine::calls::{Call, Description};
 use protocol::machine::entries::{Entry, EntryBlobBuilder};
 use protocol::machine::failure::RESTARTS;
 use protocol::machine::inspection::{self, Inspection};
 use protocol::machine::snapshot as stream;
+use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::{Version, VersionServiceClient};
 use protocol::machine::{
@@ -100,6 +101,12 @@ impl Trial {
         while directory.exists() && since.elapsed() < END_LIMIT {
             tokio::time::sleep(INTERVAL).await;
         }
+    }
+
+    /// Returns what its program runs on.
+    pub(super) async fn surroundings(&self) -> Result<Surroundings> {
+        let answer = self.ask(MachineRequest::Call(Call::Describe(BOOT))).await?;
+        Ok(Description::decode(answer).context("its description is invalid")?.surroundings)
     }
 
     /// Whether it lists its timers, fires one on request, and tells what it has refused.

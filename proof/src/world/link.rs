@@ -262,6 +262,7 @@ impl World {
                     surroundings: machine.surroundings().into(),
                     is_durable: machine.is_durable(),
                     lacks_program: None,
+                    not_admitted: None,
                 };
                 LinkEvent::Attached(attachment, description, event)
             }

@@ -229,6 +229,9 @@ pub struct Repeated {
     /// Of the [`Agenda`].
     #[prost(uint64, tag = 5)]
     pub effects: u64,
+    /// What an operator must do, if the tables call no program because they have run without the edition.
+    #[prost(string, optional, tag = 6)]
+    pub not_admitted: Option<String>,
 }
 
 /// A part of an encoded order or answer. An empty piece of an order asks for the next piece of its answer.

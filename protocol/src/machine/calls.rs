@@ -46,6 +46,8 @@ pub struct Description {
     pub is_durable: bool,
     /// Why the program does not run, if its tables are attached without it.
     pub lacks_program: Option<String>,
+    /// As in [`Repeated`](crate::internal::orders::Repeated), which brings the news from then on.
+    pub not_admitted: Option<String>,
 }
 
 /// The answer to [`Call::Apply`].
@@ -167,23 +169,29 @@ impl ApplyAnswer {
 impl Description {
     /// Joins the parts.
     pub fn new(surroundings: Surroundings, is_durable: bool) -> Self {
-        Self { surroundings, is_durable, lacks_program: None }
+        Self { surroundings, is_durable, lacks_program: None, not_admitted: None }
     }
 
     /// Returns its bytes.
     pub fn encode(&self) -> Bytes {
         let parts = self.surroundings.parts().map(|(name, it)| (name.to_owned(), it.to_owned()));
         let (is_durable, lacks_program) = (self.is_durable, self.lacks_program.clone());
-        Described { surroundings: parts.collect(), is_durable, lacks_program }
+        let not_admitted = self.not_admitted.clone();
+        Described { surroundings: parts.collect(), is_durable, lacks_program, not_admitted }
             .encode_to_vec()
             .into()
     }
 
     /// Returns `None` for bytes that are no such answer.
     pub fn decode(bytes: Bytes) -> Option<Self> {
-        let Described { surroundings, is_durable, lacks_program } =
+        let Described { surroundings, is_durable, lacks_program, not_admitted } =
             Described::decode(bytes).ok()?;
-        Some(Self { surroundings: Surroundings::new(surroundings), is_durable, lacks_program })
+        Some(Self {
+            surroundings: Surroundings::new(surroundings),
+            is_durable,
+            lacks_program,
+            not_admitted,
+        })
     }
 }
 
@@ -228,6 +236,8 @@ struct Described {
     is_durable: bool,
     #[prost(string, optional, tag = 3)]
     lacks_program: Option<String>,
+    #[prost(string, optional, tag = 4)]
+    not_admitted: Option<String>,
 }
 
 #[derive(Message)]

@@ -32,6 +32,11 @@ impl Surroundings {
         self.0.iter().map(|(name, description)| (&**name, &**description))
     }
 
+    /// Whether they name an interpreter as Outrigger's packages for Python and TypeScript do.
+    pub fn may_have_package(&self) -> bool {
+        ["python", "node", "bun", "deno"].iter().any(|name| self.0.contains_key(*name))
+    }
+
     /// Returns a checksum, which is 0 without parts. The log contains it.
     pub fn checksum(&self) -> u32 {
         let texts = self.parts().flat_map(|(name, description)| [name, "\n", description, "\n"]);

@@ -50,6 +50,8 @@ pub struct Condition {
     pub effects: Option<EffectsStatus>,
     /// On the leader: when the next timer is due, in the cluster's time.
     pub wake_at_ms: Option<u64>,
+    /// What an operator must do, if the tables of this node have run without the edition.
+    pub not_admitted: Option<String>,
     /// Why commands that need room are refused.
     pub no_room: Option<String>,
 }

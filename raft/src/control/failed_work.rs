@@ -42,6 +42,7 @@ impl FailedWork {
         let (applied, term) = (Index(listing.applied_index), view.status.term);
         // It must show what the earlier events have done, also those of other leaders.
         if view.copy.is_loading
+            || view.copy.not_admitted.is_some()
             || view.core.term_at(applied) != Some(term)
             || self.written.term == term && applied < self.written.index
         {

@@ -88,7 +88,8 @@ pub(crate) struct Controllers {
 impl Controllers {
     pub(crate) fn run(&mut self, view: &View<'_>, turn: Turn) -> Actions {
         let (mut actions, is_housekeeping) = (Actions::default(), turn == Turn::Housekeeping);
-        self.timers.is_stopped = self.fence.run(view, &mut actions);
+        let is_fenced = self.fence.run(view, &mut actions);
+        self.timers.is_stopped = is_fenced || view.copy.not_admitted.is_some();
         if turn == Turn::Effects {
             self.run_timers(view, false, &mut actions);
             self.proposer.select(view, &mut actions.propose);
@@ -158,6 +159,7 @@ impl Controllers {
             skipped: quarantine::skipped(view),
             effects: self.timers.status(view),
             wake_at_ms: self.timers.wake_at_ms(),
+            not_admitted: view.copy.not_admitted.map(str::to_owned),
             no_room: self.quota.refusal.clone(),
             failure: health::failure(view, &majority, &missing.join(", ")),
             is_leader_behind: majority.is_behind,

@@ -63,6 +63,8 @@ pub(crate) struct OwnCopy<'a> {
     pub(crate) is_rested: bool,
 
     pub(crate) has_tables: bool,
+    /// What an operator must do, if the tables call no program because they have run without the edition.
+    pub(crate) not_admitted: Option<&'a str>,
     pub(crate) has_agenda: bool,
     /// The number of the attachment, if it can be reviewed now. While it catches up, its agenda is
     /// that of the past.

@@ -26,6 +26,7 @@ pub(crate) fn obstacle(
     };
     seat(&view.status, &missing, view.autopilot.wanted_voters(&view.status.membership))
         .map(str::to_owned)
+        .or_else(|| view.copy.not_admitted.map(str::to_owned))
         .or_else(|| controllers.results.foreign_difference(view).map(differs))
         .or_else(|| {
             let mut status = upgrade::program_status(view);

@@ -67,7 +67,7 @@ pub(crate) struct Timers {
     finishing: Vec<watch::Sender<bool>>,
     /// So does this.
     pub(crate) failed_work: FailedWork,
-    /// Whether [the fence](super::fence) lets no effect start. It is set before each run.
+    /// Whether no effect may start: behind [the fence](super::fence), or on tables that are not admitted. It is set before each run.
     pub(super) is_stopped: bool,
 }
 

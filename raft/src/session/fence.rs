@@ -20,7 +20,7 @@ impl SessionTable {
     }
 
     /// Whether this is a command that its session has not had, and would take.
-    fn is_new_command(&self, command: &Command) -> bool {
+    pub(crate) fn is_new_command(&self, command: &Command) -> bool {
         let session = self.open.get(&command.session);
         let fits =
             command.session == 0 || session.is_some_and(|it| it.would_apply(command, self.time_ms));

@@ -75,6 +75,7 @@ impl Node {
             surroundings: Arc::new(surroundings),
             is_durable: applied > 0,
             lacks_program: None,
+            not_admitted: None,
         };
         let term = self.stage.raft().term_at(Index(applied)).unwrap_or_default();
         let event = attached(0, LogId::new(term, Index(applied)), "shop", "");

@@ -41,6 +41,7 @@ pub(crate) use self::entries::{Fault, Tables, Terms, has_time};
 pub use self::reads::queries::WARNINGS_QUERY;
 pub(crate) use self::reads::{Database, Reader, query_failed, unavailable};
 pub(crate) use self::schema::editions::KNOWN as EDITION;
+pub use self::schema::editions::step_to_edition;
 pub use self::schema::migrations::CHECKED_VARIABLE;
 pub(crate) use self::schema::{CheckedMigrations, Declaration, Stray, of_node};
 pub use self::sql::describe_writes;

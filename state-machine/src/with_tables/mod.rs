@@ -85,6 +85,10 @@ impl<L: Launcher> WithTables<L> {
         &self.program
     }
 
+    pub(crate) fn step_to_admission(&self) -> Option<String> {
+        self.tables.step_to_admission()
+    }
+
     /// Prepares the tables for a new process. If they do not fit it, the start of that process has failed.
     pub(crate) fn follow_declaration(&mut self) -> Result<(), MachineError> {
         let served = self.setup.serve(&mut self.tables, &self.program);
@@ -221,7 +225,9 @@ impl<L: Launcher> Machine for WithTables<L> {
                 .go_on_proving(&self.program, serde_json::from_slice(before).unwrap_or_default())?;
             return Ok(CommandResult::Done(serde_json::json!(proof).to_string().into()));
         }
-        if let Some(alone) = &self.alone {
+        if let Some(refusal) = self.tables.refusal_of_query(query) {
+            return Ok(refusal);
+        } else if let Some(alone) = &self.alone {
             return Ok(alone.answer(&self.tables, query, time_ms));
         }
         let declaration = self.program.declaration().ok_or_else(not_running)?;
@@ -236,7 +242,7 @@ impl<L: Launcher> Machine for WithTables<L> {
         query: &Bytes,
         time_ms: u64,
     ) -> Option<oneshot::Receiver<CommandResult>> {
-        if query == tables::WARNINGS_QUERY {
+        if query == tables::WARNINGS_QUERY || self.tables.refusal_of_query(query).is_some() {
             // It is not worth the start of a process.
             return None;
         }

@@ -151,6 +151,7 @@ impl Agent {
                 web_port.map_or(Ok(()), web::check_port)?;
                 probes::check(&runtime, &node_settings, needed_bytes)?;
             }
+            Request::CheckNewRelease => node::check_new_release()?,
             Request::Listen { address } => self.listeners = Some(probes::Listeners::at(address)?),
             Request::Reach { address, listens } => probes::reach(address, listens)?,
             Request::Add(files) => self.incoming.add(files)?,

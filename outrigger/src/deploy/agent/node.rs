@@ -22,8 +22,8 @@ use crate::os::output::print;
 use crate::os::waiting::{pause, runtime};
 use crate::supervisor::control::{self, ControlError, Description};
 use crate::upgrade::commits::Past;
-use crate::upgrade::deployed;
 use crate::upgrade::nodes::within;
+use crate::upgrade::{deployed, new_release};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 /// Longest time in which a node that is not ready makes no progress.
@@ -87,6 +87,17 @@ pub(super) fn lineage() -> (Option<Succession>, Past) {
     let brakes = call(&Request::Brakes).unwrap_or_default();
     let past = Past::of(&lineage, &brakes, look().and_then(|it| it.version));
     (lineage.fence, past)
+}
+
+pub(super) fn check_new_release() -> Result<()> {
+    let node = find()?;
+    runtime()?.block_on(async {
+        new_release::check_level(&node).await?;
+        let advice = |error| {
+            anyhow!("{error:#}\nOn these hosts, make that upgrade by `outrigger deploy` of release 0.1.22. Then deploy with this release")
+        };
+        new_release::check_edition(&node).await.map_err(advice)
+    })
 }
 
 pub(super) fn note_commit(version: Option<Version>, commit: Commit) -> Result<()> {

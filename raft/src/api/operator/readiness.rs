@@ -110,6 +110,11 @@ impl OperatorServer {
         if condition.halt.is_some() {
             checks.insert(0, Check::needed("level", condition.halt.clone()));
         }
+        // A follower forwards commands, which a leader of 0.1.22 still runs.
+        if let Some(step) = &condition.not_admitted {
+            let failure = Some(step.clone());
+            checks.push(Check { name: "edition", failure, is_needed: status.is_leader() });
+        }
         let is_ready_without_quota = checks.iter().all(|it| !it.is_needed || it.failure.is_none());
         if let Some(fence) = &lineage::known(&self.shared).await.unwrap_or_default().fence {
             checks.push(Check::needed("fence", Some(fence.reason())));
@@ -138,6 +143,7 @@ impl OperatorServer {
             warnings
                 .push("only two nodes vote, so writes stop if one fails. Add a node".to_owned());
         }
+        warnings.extend(condition.not_admitted.clone().filter(|_| !status.is_leader()));
         warnings.extend(condition.hold_warning(&core));
         warnings.extend(condition.level_warning());
         warnings.extend(condition.program_warning());

@@ -134,6 +134,8 @@ pub enum Detail {
         is_durable: bool,
         /// Why the program does not run, if its tables are attached without it.
         lacks_program: Option<Arc<str>>,
+        /// What an operator must do, if its tables have run without the edition.
+        not_admitted: Option<Arc<str>>,
     },
     /// With [`MachineEvent::Applied`]: what the entries have done beyond their results.
     Traces(Vec<Trace>),

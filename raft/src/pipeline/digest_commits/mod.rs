@@ -452,6 +452,7 @@ impl DigestCommits {
             is_comparison_urgent: self.checks.checksums.is_urgent,
             is_rested: self.checks.checksums.is_rested(self.now),
             has_tables: self.can.has_tables,
+            not_admitted: self.once.not_admitted.as_deref(),
             has_agenda: self.can.has_agenda,
             reviewable: is_reviewable.then_some(self.attachment),
             report: self.reviews.report.as_ref(),
@@ -513,6 +514,7 @@ impl DigestCommits {
         };
         let Some(results) = self.once.queue.repeated() else { return };
         self.once.patience = Some(repeated.patience_s / MACHINE_TIMEOUT.as_secs());
+        self.once.not_admitted = repeated.not_admitted.map(Arc::from);
         self.reviews.has_news |= repeated.effects > 0;
         let Some(entry) = repeated.differs_at else { return self.digest_results(results) };
         self.batches.returned(self.now);
@@ -530,8 +532,9 @@ impl DigestCommits {
         };
         match detail {
             Detail::None => {}
-            Detail::Machine { surroundings, is_durable, lacks_program } => {
+            Detail::Machine { surroundings, is_durable, lacks_program, not_admitted } => {
                 self.once.lacks_program = lacks_program;
+                self.once.not_admitted = not_admitted;
                 self.checks.results.describe_machine(surroundings, is_durable);
             }
             Detail::Queues(queues) => self.reviews.queues = Some(queues),
@@ -668,6 +671,9 @@ impl DigestCommits {
         let is_well =
             self.is_attached() && (is_idle || has_answered && applied >= self.caught_up_at);
         let is_well = is_well && self.once.lacks_program.is_none() || self.is_excused_by_switch();
+        if self.once.not_admitted.is_some() {
+            self.health.distrust(self.now);
+        }
         let news = self.health.observe(self.now, is_well, self.batches.given());
         let view = self.view();
         let is_hopeless = self.checks.broken_entry.is_stuck_for_good(&view)

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use protocol::client::SubmitError;
 use protocol::compat::Capabilities;
+use protocol::internal::brakes::PAUSED;
 use protocol::internal::edits::Edit;
 use protocol::level::PAUSES;
 
@@ -41,6 +42,13 @@ impl DigestEntries {
             && self.view().1.is_in_charge()
         {
             return waiting.answer(Err(refusal.into()));
+        }
+        if let Some(step) = self.commits.once.not_admitted.clone()
+            && self.commits.sessions.table().is_new_command(&command)
+            && self.view().1.is_in_charge()
+        {
+            let reason = format!("{PAUSED}{step}");
+            return waiting.answer(Err(SubmitError::Refused { reason }.into()));
         }
         let payload = command.encode_in(caller, &mut self.payloads);
         proposals.push(self.proposal(payload, waiting));

@@ -66,6 +66,10 @@ impl DigestEntries {
                 Some(self.commits.applied())
             }
             MachineState::Broken { given } => Some(given).filter(|_| !must_hand_over),
+            // A node of release 0.1.22 can still run the commands of such tables.
+            _ if self.commits.once.not_admitted.is_some() && !must_hand_over => {
+                Some(self.commits.applied())
+            }
             MachineState::Works | MachineState::Recovering => None,
         };
         if self.handover.is_draining && is_reconfiguring(&status) {

@@ -42,6 +42,8 @@ pub struct KnownMachine {
     pub(crate) is_durable: bool,
     /// Why the program does not run, if its tables are attached without it.
     pub(crate) lacks_program: Option<Arc<str>>,
+    /// What an operator must do, if its tables were not admitted at that time.
+    pub(super) not_admitted: Option<Arc<str>>,
     /// Only the leader needs the agenda.
     pub(crate) is_agenda_wanted: Arc<AtomicBool>,
     /// From the last answer to a batch: an entry, and the agenda after it.

@@ -271,6 +271,7 @@ impl Link {
             surroundings,
             is_durable,
             lacks_program: known.lacks_program.clone(),
+            not_admitted: known.not_admitted.clone(),
         };
         self.known.send_replace(known);
         let (name, version) = (info.name, info.version);
@@ -403,6 +404,7 @@ async fn describe(
         Ok(Ok(CommandResult::Done(it))) if let Some(it) = Description::decode(it.clone()) => {
             (known.surroundings, known.is_durable) = (Arc::new(it.surroundings), it.is_durable);
             known.lacks_program = it.lacks_program.map(Arc::from);
+            known.not_admitted = it.not_admitted.map(Arc::from);
             return Ok(known);
         }
         Ok(Ok(_)) => "its answer is invalid".to_owned(),

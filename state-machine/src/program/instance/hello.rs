@@ -77,11 +77,12 @@ impl<L: Launcher> Instance<L> {
             }
             running.max_line_bytes = bytes;
         }
-        // A released program may use the name for something else.
+        let parts = answer.surroundings.as_object().into_iter().flatten();
+        let parts = parts.filter_map(|(name, it)| Some((name.clone(), it.as_str()?.to_owned())));
+        running.surroundings = Surroundings::new(parts);
+        // A program that owns its state may use the name for something else.
         if answer.asks_for_tables() {
-            let declaration = Declaration::read(answer.name.as_deref(), &answer.tables);
-            running.tables =
-                Some(Arc::new(declaration.map_err(|it| ProgramError::Reported(it.to_string()))?));
+            running.tables = Some(Arc::new(declaration_of(&answer, &running.surroundings)?));
             running.max_line_bytes = MAX_LINE_BYTES;
         }
         if let Some((choice, plan)) = self.versions.as_ref().zip(plan) {
@@ -94,9 +95,6 @@ impl<L: Launcher> Instance<L> {
                 Introduction { name: answer.name.clone(), modules, package, migrations, flaw };
             running.version = choice.started(plan, &introduction).map_err(failed)?;
         }
-        let parts = answer.surroundings.as_object().into_iter().flatten();
-        let parts = parts.filter_map(|(name, it)| Some((name.clone(), it.as_str()?.to_owned())));
-        running.surroundings = Surroundings::new(parts);
         if !answer.can("events") && !answer.wake_at_ms.is_null() {
             warn!(
                 target: LOG_TARGET,
@@ -117,4 +115,18 @@ impl<L: Launcher> Instance<L> {
         info!(target: LOG_TARGET, name = answer.name, version, applied_index, "program ready");
         Ok(Running { hello: answer, ..running })
     }
+}
+
+fn declaration_of(
+    hello: &Answer,
+    surroundings: &Surroundings,
+) -> Result<Declaration, ProgramError> {
+    let read = Declaration::read(hello.name.as_deref(), &hello.tables);
+    let mut declaration = read.map_err(|error| ProgramError::Reported(error.to_string()))?;
+
+    // No package says that it is one, and a bundle has none of its files. But each sends these members, even if empty.
+    if surroundings.may_have_package() && hello.tables.get("schemas").is_some() {
+        declaration.note_package();
+    }
+    Ok(declaration)
 }

@@ -127,7 +127,6 @@ impl Tables {
                 continue;
             }
             time_ms = entry.header.time_ms;
-            self.admit_edition(&self.sql).map_err(|it| Stop::Fault(unmigrated(last.index, it)))?;
             let step = Step::new(self, ended, &mut plans, rules, last.index, time_ms);
             let (result, writes) = step.apply(entry)?;
             results.push(result);

@@ -168,7 +168,13 @@ impl<'a, M: Manner> Step<'a, M> {
         {
             self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
         }
-        self.fire_timers()?;
+        // Entries below level 9 have no journal. They are the past, which every program repeats.
+        let is_held = self.tables.sql.journal.borrow().is_some() && !self.tables.is_admitted();
+        if !is_held {
+            self.fire_timers()?;
+        } else if let Some(refusal) = self.tables.refusal_of(edit.as_ref(), event.as_ref()) {
+            return Ok((refusal, self.writes.digest()));
+        }
         self.origins = None;
         let caller = self.tables.callers.of(self.index).map(str::to_owned);
         let caller = caller.as_deref();
@@ -203,13 +209,13 @@ impl<'a, M: Manner> Step<'a, M> {
         let Tables { sql, level, declaration, holds_effects, time_ms: last_ms, .. } = &*self.tables;
 
         // Both rarely change, and each statement here costs each command.
-        let unchanged =
-            "SELECT 1 FROM outrigger_facts WHERE edition IS ? AND (held_ms IS NOT NULL) = ?";
-        if sql.has_origins() && sql.own(unchanged)?.exists((declaration.edition, holds_effects))? {
+        let is_admitted = self.tables.is_admitted();
+        let unchanged = "SELECT 1 FROM outrigger_facts WHERE (edition NOT NULL) = ? AND (held_ms IS NOT NULL) = ?";
+        if sql.has_origins() && sql.own(unchanged)?.exists((is_admitted, holds_effects))? {
             return Ok(());
         }
 
-        editions::follow(sql, declaration.edition)?;
+        editions::follow(sql, is_admitted)?;
         if *level >= ORIGINS_LEVEL && !sql.has_origins() {
             origins::begin(sql, self.index, declaration)?;
         }

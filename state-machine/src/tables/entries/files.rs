@@ -8,7 +8,7 @@ use std::time::Instant;
 use protocol::{internal::RESULTS_LEVEL, level::Level};
 use rusqlite::Connection;
 
-use super::Tables;
+use super::{Admission, Tables};
 use crate::files::sync_directory;
 use crate::machine::{LogId, MachineError, RestoreFailure};
 use crate::tables::schema::{editions, migrations};
@@ -26,6 +26,7 @@ impl Tables {
         self.storage.is_purged = false;
         // Until a batch names its level, only checksums prove that the cluster has the new rules.
         self.database().has_old_rules.store(!self.storage.has_checksums(), Ordering::Relaxed);
+        self.admission = Admission::of(&self.sql.db)?;
         self.sql.note_schema()?;
         self.database().note_schema();
         self.agenda.wake_at_ms = work::next_due(&self.sql)?;
@@ -150,10 +151,8 @@ impl Tables {
             pending.try_out(time_ms)?;
         }
         // A node finds this out at the first entry of the version, when commands wait.
-        let is_new =
-            || sql.note_schema().and_then(|()| editions::is_new(sql, self.declaration.edition));
-        if is_scratch && is_new().map_err(failure(migrations::DOING))? {
-            pending.try_at(time_ms, || self.admit_edition(sql))?;
+        if is_scratch && editions::is_lacking(&sql.db).map_err(failure(doing))? {
+            pending.try_at(time_ms, || self.check_version(&sql.db))?;
         }
         store_position(sql, applied, time_ms).map_err(failure(doing))?;
         Ok(!pending.is_empty())

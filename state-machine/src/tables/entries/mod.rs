@@ -6,10 +6,12 @@
 //! | `once` | the leader runs entries in a transaction that stays open |
 //! | `repeat` | each copy executes the statements that an entry has written, without the program |
 //! | `batch` | before results have begun: each copy runs the entries, in one transaction |
+//! | `admission` | tables that have run without the edition call no program |
 //! | `deeds` | what an entry has done, for a dry run |
 //! | `proof` | replays the workflows that wait, in a trial and at a switch |
 //! | `files` | syncs, and how the tables go on in another file |
 
+mod admission;
 mod batch;
 mod deeds;
 mod entry;
@@ -29,12 +31,13 @@ use protocol::level::{self, Level};
 use protocol::machine::calls::Trace;
 use protocol::machine::timers::{Listing, Selection};
 
+use self::admission::Admission;
 pub(crate) use self::batch::{Fault, has_time};
 pub(crate) use self::once::Terms;
 use self::proof::Proofs;
 pub use self::proof::note_trial;
 use super::reads::Database;
-use super::schema::{CheckedMigrations, Declaration, editions, migrations, schedules};
+use super::schema::{CheckedMigrations, Declaration, migrations, schedules};
 use super::sql::{Sql, disk, failure};
 use super::storage::{OPENING, Storage};
 use super::work::numbers::Remembered;
@@ -57,6 +60,7 @@ pub(crate) struct Tables {
     /// Whether the program has a migration that the tables lack.
     is_behind: bool,
     pub(crate) proofs: Proofs,
+    admission: Admission,
     /// The time of the last edit that the node has run itself.
     edited_ms: Option<u64>,
     pub(crate) checked_migrations: CheckedMigrations,
@@ -103,6 +107,7 @@ impl Tables {
             time_ms: 0,
             is_behind: false,
             proofs: Proofs::default(),
+            admission: Admission::default(),
             edited_ms: None,
             checked_migrations: CheckedMigrations::default(),
             agenda: Agenda::default(),
@@ -200,8 +205,13 @@ impl Tables {
     }
 
     pub(crate) fn agenda(&self) -> Agenda {
-        let wake_at_ms =
-            if self.is_behind || self.proofs.is_due { Some(0) } else { self.agenda.wake_at_ms };
+        let wake_at_ms = if !self.is_admitted() {
+            self.must_look_for_old_times().then_some(0)
+        } else if self.is_behind || self.proofs.is_due {
+            Some(0)
+        } else {
+            self.agenda.wake_at_ms
+        };
         Agenda { wake_at_ms, ..self.agenda.clone() }
     }
 
@@ -254,13 +264,5 @@ impl Tables {
 
     pub(crate) fn visit_work(&self, visit: &mut work::Visitor<'_>) -> Result<(), MachineError> {
         work::visit(&self.sql, visit)
-    }
-
-    /// Call it after the migrations have run in `sql`.
-    fn admit_edition(&self, sql: &Sql) -> Result<(), MachineError> {
-        let has_models = !self.declaration.lacks_models;
-        let admit =
-            |it| editions::admit(sql, (it, has_models), self.level, self.proofs.can_go_back);
-        self.declaration.edition.map_or(Ok(()), admit)
     }
 }

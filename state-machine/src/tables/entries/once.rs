@@ -160,17 +160,18 @@ impl Once<'_> {
         let time_ms = entry.header.time_ms;
         self.last_run = None;
         tables.sql.journal.replace(Some(Journal::new(time_ms, tables.level)));
-        if tables.proofs.is_other_version {
+        let is_admitted = tables.is_admitted();
+        if is_admitted && tables.proofs.is_other_version {
             self.prove(tables, index, time_ms)?;
             plans.wake_at_ms = work::next_due(&tables.sql)?;
         }
-        if tables.is_behind && !self.done.changes.has_migrated {
+        if is_admitted && tables.is_behind && !self.done.changes.has_migrated {
             // They run before any command, and no caller could be refused in their place.
             disk::limit_growth(&tables.sql.db, None)?;
             migrate(tables, index, time_ms)?;
             disk::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
         }
-        tables.admit_edition(&tables.sql).map_err(|error| unmigrated(index, error))?;
+        tables.check_edition().map_err(|error| unmigrated(index, error))?;
         let start = self.terms.wants_deeds.then(|| deeds::Start::here(&tables.sql)).transpose()?;
         let rules = self.terms.rules;
         let result: CommandResult =

@@ -57,6 +57,8 @@ pub(super) struct Changes {
     /// Whether [`Remembered`](work::numbers::Remembered) may have changed.
     has_news: bool,
     has_moved_workflows: bool,
+    /// A leader of release 0.1.22 can take the edition away again.
+    has_changed_facts: bool,
     /// Whether effects were held, released or removed without an outcome.
     has_edited_effects: bool,
     /// By how many the waiting effects have grown. To count them would take longer with each one.
@@ -76,6 +78,7 @@ impl Changes {
         let has_paused =
             has("UPDATE outrigger_versions ") || has("INSERT INTO outrigger_versions ");
         self.has_news |= has_paused || has("INSERT INTO outrigger_given_up ");
+        self.has_changed_facts |= has("UPDATE outrigger_facts ");
         self.has_moved_workflows |= has("UPDATE outrigger_workflows ");
         self.has_edited_effects |= has("UPDATE outrigger_versions ") || has(work::DISCARD_EFFECT);
         for table in live::written_by(writes) {
@@ -135,6 +138,7 @@ impl Tables {
             patience_s: patience.as_secs(),
             wake_at_ms: agenda.wake_at_ms,
             effects: agenda.effects,
+            not_admitted: self.step_to_admission(),
         })
     }
 
@@ -184,6 +188,11 @@ impl Tables {
             self.storage.wants_snapshot.set(true);
         }
         (self.applied, self.time_ms, self.agenda) = (last, time_ms, agenda);
+        if changes.has_changed_facts || !self.admission.is_noted() {
+            let has_changed_rows =
+                changes.has_migrated || changes.has_edited || !changes.tables.is_empty();
+            self.admission.follow(&self.sql.db, has_changed_rows)?;
+        }
         self.database().announcer.tables(last.index, &changes.tables);
         self.effect_edits += u64::from(changes.has_edited_effects);
         if changes.has_edited {

@@ -16,10 +16,13 @@ use serde_json::{Map, Value};
 
 pub(crate) use self::layouts::flyway;
 pub(crate) use self::strays::Stray;
-use super::editions;
+use super::editions::{self, Claim};
 use super::schedules::Schedules;
 use crate::machine::MachineError;
 use crate::tables::sql::Migration;
+
+const OLDER_PACKAGE: &str = "the program's package is older than release 0.2.0, and its App names no edition. \
+    Give the App edition=2027 (in TypeScript, edition: 2027), as docs/reference/editions.md shows";
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -27,6 +30,10 @@ pub(crate) struct Declaration {
     #[serde(skip)]
     pub(crate) name: String,
     pub(crate) edition: Option<u16>,
+    /// Whether the program's package has named the edition, and not its author.
+    assumes_edition: bool,
+    #[serde(skip)]
+    has_older_package: bool,
     /// Whether it is known to use no models of `sqlalchemy`, which spell times in their own way.
     pub(crate) lacks_models: bool,
     /// Where `migrations` were read.
@@ -151,6 +158,23 @@ impl Declaration {
             it.warnings.append(&mut found.warnings);
         }
         Ok(it)
+    }
+
+    /// Takes the news that a package has written this declaration. Since release 0.2.0, each one names the edition.
+    pub(crate) fn note_package(&mut self) {
+        if self.edition.is_none() {
+            self.has_older_package = true;
+            self.flaws.insert(0, OLDER_PACKAGE.to_owned());
+        }
+    }
+
+    pub(crate) fn claim(&self) -> Claim {
+        match self.edition {
+            Some(_) if self.assumes_edition => Claim::Assumed,
+            Some(_) => Claim::Named,
+            None if self.has_older_package => Claim::OlderRules,
+            None => Claim::WithoutPackage,
+        }
     }
 
     /// Returns what is beside the migrations now, and only looks like one.

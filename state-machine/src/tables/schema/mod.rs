@@ -5,7 +5,8 @@
 //! | `declaration` | what a program says about itself; the files of its migrations |
 //! | `migrations` | brings the schema to that of the program |
 //! | `of_node` | what a trial reads from the tables of its node |
-//! | `editions` | the rules that a program asks for; the stored times that do not fit them |
+//! | `editions` | the rules that every program has, and tables that have run without them |
+//! | `old_times` | the times that such tables can have, and the migration that converts them |
 //! | `schedules` | when a schedule runs next |
 //! | `openapi` | describes the HTTP routes |
 
@@ -13,6 +14,7 @@ mod declaration;
 pub(super) mod editions;
 pub(super) mod migrations;
 pub(crate) mod of_node;
+pub(super) mod old_times;
 pub(super) mod openapi;
 pub(super) mod schedules;
 

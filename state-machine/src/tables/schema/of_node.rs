@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use rusqlite::{Connection, Result};
+use rusqlite::Result;
 
+use super::editions::{Claim, KNOWN, is_lacking};
 use super::{Declaration, migrations};
 use crate::tables::sql::disk::open_of_node;
 
@@ -25,21 +26,16 @@ pub(crate) fn lacking(file: &Path, declaration: &Declaration) -> Result<Vec<Stri
     if let Some(new) = declaration.migrations.get(done.len()) {
         return Err(Unfit::Ahead(new.name.clone()));
     }
-    let edition = edition_of(&db)?.map(|it| format!("the edition {it}"));
     let later = done.into_iter().skip(declaration.migrations.len());
-    Ok(later.chain(edition.filter(|_| declaration.edition.is_none())).collect())
+    let edition =
+        (declaration.claim() == Claim::OlderRules).then(|| format!("the edition {KNOWN}"));
+    Ok(later.chain(edition).collect())
 }
 
-/// Whether the node's tables have had all migrations of this version, and its edition. Its start then reads no row.
+/// Whether the node's tables have had all migrations of this version, and the edition. Its start then reads no row.
 pub(crate) fn fits(file: &Path, declaration: &Declaration) -> bool {
     open_of_node(file).is_ok_and(|db| {
         migrations::check_done(&db, declaration).is_ok_and(|it| it >= declaration.migrations.len())
-            && (declaration.edition.is_none() || edition_of(&db) == Ok(declaration.edition))
+            && (declaration.claim() == Claim::WithoutPackage || is_lacking(&db) == Ok(false))
     })
-}
-
-fn edition_of(db: &Connection) -> Result<Option<u16>> {
-    // Until the first entry of level 13 is committed, the name means the column of the outer query.
-    let select = "SELECT (SELECT edition FROM outrigger_facts) FROM (SELECT NULL AS edition)";
-    db.query_one(select, [], |row| row.get(0))
 }

@@ -42,6 +42,8 @@ pub(in crate::pipeline) struct Once {
     pub(super) patience: Option<u64>,
     /// Why the program does not run, if its tables are connected without it.
     pub(super) lacks_program: Option<Arc<str>>,
+    /// What an operator must do, if the tables call no program because they have run without the edition.
+    pub(in crate::pipeline) not_admitted: Option<Arc<str>>,
     /// The tick of the last order.
     ordered_at: u64,
     /// Whether the attached state machine knows that the migrations of its version fail.

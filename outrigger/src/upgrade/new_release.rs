@@ -1,0 +1,65 @@
+//! What a running node must have before it is restarted with this release. Afterwards, its clients would notice the lack.
+
+use anyhow::{Context, Result, bail};
+use protocol::client::health::connect_monitor;
+use protocol::level::FLOOR;
+use state_machine::{bytes_of_tables, step_to_edition};
+
+use super::nodes::{self, ANSWER_LIMIT, Node, within};
+use super::trial::Trial;
+use crate::supervisor::control::Description;
+
+/// Refuses a cluster that this release cannot join node by node.
+pub(crate) async fn check_level(cluster: &Description) -> Result<()> {
+    let credentials = cluster.client_options().credentials;
+    for node in &cluster.nodes {
+        let monitor = connect_monitor(&node.endpoint(), credentials.as_ref(), ANSWER_LIMIT).await;
+        let Ok(monitor) = monitor else { continue };
+        let Ok(level) = monitor.client.level(within(ANSWER_LIMIT)).await else { continue };
+        let Ok(status) = monitor.client.node_status(within(ANSWER_LIMIT)).await else { continue };
+
+        // This release raises the level by itself, as soon as there is a leader.
+        if level.cluster < FLOOR && is_earlier(&status.version) {
+            bail!(
+                "{} runs release {} at level {}, and this release joins a running cluster only at level {FLOOR}. \
+                 With release 0.1.22 on all nodes, run `outrigger level release` on each machine, and try again. \
+                 Otherwise stop all nodes, and then start them with this release",
+                node.name,
+                status.version,
+                level.cluster
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Refuses tables that this release would not admit.
+pub(crate) async fn check_edition(cluster: &Description) -> Result<()> {
+    let nodes = nodes::ask_all(cluster).await;
+    let with_tables = |node: &&Node| bytes_of_tables(&node.description.directory).is_some();
+    let earlier = nodes.iter().filter(with_tables).filter(|node| is_earlier(&node.status.version));
+    let Some(node) = earlier.max_by_key(|node| node.status.applied_index) else { return Ok(()) };
+
+    let step = step_to_edition(&node.description.directory)
+        .with_context(|| format!("cannot read the tables of {}", node.name()))?;
+    match step {
+        Some(step) if may_have_package(node).await => {
+            bail!("no node was restarted, because this release would refuse each command: {step}")
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// A program without a package is admitted at once. One that does not start has probably got the new package already.
+async fn may_have_package(node: &Node) -> bool {
+    let Some(version) = node.program.cluster else { return true };
+    let Ok(trial) = Trial::start(node, version, 0).await else { return true };
+    let surroundings = trial.surroundings().await;
+    trial.end().await;
+    surroundings.map_or(true, |it| it.may_have_package())
+}
+
+/// Whether a node runs a release before 0.2.0.
+fn is_earlier(release: &str) -> bool {
+    release.starts_with("0.0.") || release.starts_with("0.1.")
+}
