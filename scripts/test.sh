@@ -222,6 +222,10 @@ scenario() { # NAME ARGUMENTS…
   "scripts/scenarios/$1.py" "${@:2}" --seed "$seed" --outrigger "$bin/outrigger"
 }
 
+edition() {
+  scenario edition changelog && scenario edition upgrade && scenario edition nodes
+}
+
 alert_rules() {
   lacks promtool "rules for alerts" && return
   promtool check rules packaging/alerts.yml && promtool test rules packaging/alerts.test.yml
@@ -318,6 +322,7 @@ scenarios_of_authors() {
   stage readme readme
   stage workflows scenario workflows 300 15 --upgrades 1
   stage previous-release scenario releases "$previous_release"
+  stage edition edition
 }
 
 # --- The order ------------------------------------------------------------------------------------

@@ -219,8 +219,10 @@ impl Upgrade {
         if !restart::has_old_executable(&found.description) {
             return Ok(());
         }
-        // After a restart, the node would offer the version without `recompute`.
-        if outcome == Outcome::Waits && self.recompute {
+        // After a restart, the node would offer the version without `recompute`. And the switch may bring the edition.
+        if outcome == Outcome::Waits
+            && (self.recompute || new_release::check_edition(&found.description).await.is_err())
+        {
             print("Outrigger was replaced, too. After the switch, run `upgrade` here again.\n");
             return Ok(());
         }
