@@ -26,6 +26,9 @@ pub type Level = u16;
 /// Highest level that this build knows.
 pub const KNOWN: Level = 14;
 
+/// Lowest level at which entries are written. A leader that finds a lower one raises it to this level with one entry.
+pub const FLOOR: Level = 14;
+
 /// Entries name their caller from this level on, and tokens can be revoked.
 pub const CALLERS: Level = 6;
 
