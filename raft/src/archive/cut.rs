@@ -4,6 +4,9 @@
 //!
 //! A command whose result is not in the archive is quarantined, so that a client who asks again learns that
 //! it was not applied.
+//!
+//! A command that has run on each node has no writes in the log, but a mark, which also stands later. A restore adds
+//! that mark, too. Without it, a node with another release or other packages would refuse to replay the command.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +14,8 @@ use bytes::Bytes;
 use protocol::internal::orders::{Ran, Run};
 
 use super::runs::Runs;
-use crate::command::{Command, Kind, ResultPart};
-use crate::consensus::{Entry, Index};
+use crate::command::{Command, Kind, ResultMark, ResultPart, Tagged};
+use crate::consensus::{Entry, Index, Payload};
 use crate::session::SessionTable;
 
 /// Follows the log of an archive from a backup on, beyond the moment.
@@ -25,19 +28,32 @@ pub(super) struct Cut {
     runs: Vec<Run>,
     /// The entry that has the last of them. A switch before it has chosen the version of that run.
     pub(super) reach: Index,
+    /// The last entry up to the moment that has no mark so far, but should get one.
+    unmarked: Option<Index>,
+    /// The marks up to the moment that stand after it.
+    marks: Vec<ResultMark>,
 }
 
 impl Cut {
     /// Begins with the session table of the backup, which can be newer than its last entry.
     pub(super) fn new(table: SessionTable, backup: Index, moment: Index) -> Self {
         let log = Runs::new(table, backup);
-        Self { moment, log, waiting: BTreeSet::new(), runs: Vec::new(), reach: moment }
+        Self {
+            moment,
+            log,
+            waiting: BTreeSet::new(),
+            runs: Vec::new(),
+            reach: moment,
+            unmarked: None,
+            marks: Vec::new(),
+        }
     }
 
     /// Takes the next entries.
     pub(super) fn follow(&mut self, entries: &[Entry]) {
         for entry in entries {
             self.take(entry);
+            self.follow_marks(entry);
         }
     }
 
@@ -53,9 +69,40 @@ impl Cut {
         }
     }
 
+    fn follow_marks(&mut self, entry: &Entry) {
+        let Payload::Command(payload) = &entry.payload else { return };
+        let index = entry.id.index;
+        let sessions = &self.log.sessions;
+        if index <= self.moment
+            && sessions.has_marks_at(index)
+            && sessions.needs_result(index, Command::decode(payload).as_ref())
+        {
+            self.unmarked = Some(index);
+        }
+
+        let Some(unmarked) = self.unmarked else { return };
+        let Some(Tagged::Results(mark)) = Tagged::decode(payload) else { return };
+        if mark.last >= unmarked {
+            self.unmarked = None;
+        }
+        if index > self.moment {
+            self.marks.push(mark.up_to(self.moment));
+        }
+    }
+
+    /// Call it after the moment: whether a later entry can still have a mark that belongs to it.
+    pub(super) fn needs_marks(&self) -> bool {
+        self.unmarked.is_some()
+    }
+
     /// Call it after the moment: whether a later entry can still have a run that belongs to it.
-    pub(super) fn needs_more(&self) -> bool {
+    pub(super) fn needs_runs(&self) -> bool {
         self.waiting.last().is_some_and(|last| *last > self.log.covered)
+    }
+
+    /// Whether only the leader has run the commands at the moment.
+    pub(super) fn has_results(&self) -> bool {
+        self.log.sessions.runs_once(self.moment.next())
     }
 
     /// Whether no entry after this one has run on each node.
@@ -69,8 +116,10 @@ impl Cut {
             let (kind, body) = (Kind::Quarantine, Command::quarantine_body(entry));
             Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body }.encode()
         };
-        let mut payloads: Vec<_> = self.waiting.into_iter().map(quarantine).collect();
-        if self.log.sessions.runs_once(self.moment.next()) {
+        let has_results = self.has_results();
+        let marks = self.marks.into_iter().map(|mark| Tagged::Results(mark).encode());
+        let mut payloads: Vec<_> = marks.chain(self.waiting.into_iter().map(quarantine)).collect();
+        if has_results {
             let seen = Index(self.moment.0 + payloads.len() as u64);
             let ran = Ran { last_index: self.moment.0, runs: self.runs, ..Ran::default() };
             payloads.extend(ResultPart::payloads(seen, ran));
@@ -84,8 +133,8 @@ mod tests {
     use protocol::machine::CommandResult;
 
     use super::*;
-    use crate::command::{Joiner, Tagged};
-    use crate::consensus::{LogId, Payload, Term};
+    use crate::command::Joiner;
+    use crate::consensus::{LogId, Term};
 
     /// Returns the commands whose runs a restore adds after this moment, and how many it quarantines. Entries 2 to 4 are commands,
     /// and the log then has a result for the first two, and one that does not count.

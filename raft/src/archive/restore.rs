@@ -90,11 +90,15 @@ impl Archive {
             cut.follow(&entries);
             node.append(entries).map(|()| true)
         })?;
-        if cut.needs_more() {
-            self.read_entries(plan.last + 1..=u64::MAX, |entries| {
+        if cut.needs_runs() || cut.needs_marks() {
+            let read = self.read_entries(plan.last + 1..=u64::MAX, |entries| {
                 cut.follow(&entries);
-                Ok(cut.needs_more())
-            })?;
+                Ok(cut.needs_runs() || cut.needs_marks())
+            });
+            // Damage after the moment must not stop a restore that lacks only a mark. The node says if it needs that mark.
+            if cut.needs_runs() {
+                read?;
+            }
         }
         let LogId { term, index } = node.log.last();
         let entry = |(index, payload)| Entry {
@@ -102,8 +106,8 @@ impl Archive {
             payload: Payload::Command(payload),
         };
         let has_all_results = cut.has_all_results(Index(plan.backup.last));
+        let has_results = cut.has_results();
         let (reach, results) = (cut.reach, cut.finish(node.time_ms));
-        let has_results = !results.is_empty();
         node.append((index.0 + 1..).zip(results).map(entry).collect())?;
         let point = Point::new(plan.last, node.time_ms);
         let (versions, late) = plan.consequences(node.log.last(), reach, node.time_ms);

@@ -67,6 +67,13 @@ impl ResultMark {
         self.checksums.iter().rev().nth(from_end).copied().filter(|checksum| *checksum != 0)
     }
 
+    /// Returns the mark for a log that ends with this entry. It says nothing of what came later.
+    pub(crate) fn up_to(mut self, end: Index) -> Self {
+        let later = usize::try_from(self.last.0.saturating_sub(end.0)).unwrap_or(usize::MAX);
+        self.checksums.truncate(self.checksums.len().saturating_sub(later));
+        Self { last: self.last.min(end), seen: self.seen.min(end), changed: None, ..self }
+    }
+
     /// Returns the entries that have a checksum, the newest first.
     pub(crate) fn entries(&self) -> impl Iterator<Item = Index> {
         let all = (0..=self.last.0).rev().zip(self.checksums.iter().rev());
@@ -89,6 +96,22 @@ fn from_digits<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u32>, D::Error>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mark_that_is_cut_keeps_each_checksum_at_its_entry() {
+        let mark = ResultMark {
+            last: Index(7),
+            seen: Index(9),
+            checksums: vec![50, 60, 70],
+            surroundings: 1,
+            is_foreign: false,
+            changed: None,
+        };
+        let cut = mark.clone().up_to(Index(6));
+        assert_eq!((cut.last, cut.seen), (Index(6), Index(6)));
+        assert_eq!([5, 6, 7].map(|it| cut.checksum_at(Index(it))), [Some(50), Some(60), None]);
+        assert_eq!(mark.up_to(Index(3)).entries().count(), 0);
+    }
 
     /// The log contains them. Never change them.
     #[test]
