@@ -250,6 +250,10 @@ impl Foreground {
                 State::Failed(reason) => bail!(reason),
             };
             if readiness.catch_up.stalled() > limit {
+                // An old executable that cannot run looks like one that starts, and `upgrade` needs a cluster that runs.
+                if let Some(step) = switch.needs_recompute {
+                    return Err(keeps_running(format!("the nodes are running, but {step}")));
+                }
                 for node in &self.found.description.nodes {
                     readiness.catch_up.complete(&node.name, || node.last_failure());
                 }
