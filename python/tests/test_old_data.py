@@ -12,7 +12,8 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -40,6 +41,16 @@ OF_THE_GATE = {
     "a4231c1b/typescript-edition": ["node"],
     "11a38790/python-edition": ["load", "archive"],
 }
+
+# Below level 9, only a mark proves what a command has answered. A crash has taken the last marks of these sets, so
+# another release asks before it runs those commands again.
+UNMARKED = ["9c647e73/crashed-tables", "9c647e73/breaking-command"]
+# The step of docs/reference/editions.md, for the two columns in which the program has stored times.
+CONVERT_TIMES = "\n".join(
+    f"UPDATE orders SET {it} = CASE WHEN {it} GLOB '*.000000*' THEN substr({it}, 1, 19) "
+    f"WHEN {it} GLOB '*.???000*' THEN substr({it}, 1, 23) ELSE rtrim({it}, 'Z') END;"
+    for it in ("due", "placed")
+)
 
 
 def cases(names: list[str], way: str) -> list[str]:
@@ -69,6 +80,10 @@ def unpacked(name: str) -> Iterator[Any]:
         if recording.kind == "executable":
             file = directory / "program" / recording.program[-1]
             file.symlink_to(outrigger.with_name(file.name))
+            # The log names the old executable, of which the set has no copy that could run.
+            site.steps.append("outrigger upgrade --recompute")
+        if name in UNMARKED:
+            site.steps.append("outrigger recompute")
         yield site
 
 
@@ -86,8 +101,10 @@ def move_ports(site: Any) -> None:
 
 
 @contextlib.contextmanager
-def by_dev(site: Any, recording: Any) -> Iterator[None]:
-    with site.dev(*recording.program):
+def by_dev(site: Any, recording: Any, *flags: str) -> Iterator[None]:
+    # `dev` waits this long for the old executable, and then names the step.
+    patience = ["--wait-s=20"] if recording.kind == "executable" else []
+    with site.dev(*patience, *flags, *recording.program):
         yield
 
 
@@ -118,9 +135,7 @@ def by_node(site: Any, recording: Any) -> Iterator[None]:
 def by_load(site: Any, recording: Any) -> Iterator[None]:
     site.data = "loaded"
     source = site.root / f"data/node{recording.leader}"
-    with site.dev(
-        "--nodes=1", f"--port-base={site.port_base}", "--load", source, *recording.program
-    ):
+    with by_dev(site, recording, "--nodes=1", f"--port-base={site.port_base}", f"--load={source}"):
         yield
 
 
@@ -143,10 +158,44 @@ def as_recorded(found: Any, recorded: Any) -> Any:
     return found
 
 
-def check_answers(ask: Callable[[str], Any], recorded: dict[str, Any]) -> None:
+def lines_of(answer: Any, unsure_ticks: Sequence[str]) -> list[Any]:
+    """Returns the rows of an answer, or its lines. pytest shows at which item two lists differ."""
+    if not isinstance(answer, dict) or "rows" not in answer:
+        return json.dumps(answer, indent=1).splitlines()
+    left_out = [["ticks", json.dumps([name])] for name in unsure_ticks]
+    return [row for row in answer["rows"] if row not in left_out]
+
+
+def check_answers(
+    ask: Callable[[str], Any], recorded: dict[str, Any], unsure: Sequence[str] = ()
+) -> None:
     assert recorded
     for question, answer in recorded.items():
-        assert as_recorded(ask(question), answer) == answer, question
+        found = as_recorded(ask(question), answer)
+        assert lines_of(found, unsure) == lines_of(answer, unsure), question[:80]
+
+
+def check_loaded_moment(site: Any, recording: Any, entry: str) -> None:
+    """Nothing proves what a timer of an own state does under another package, so `as-of` refuses to replay it."""
+    site.data = f"moment-{entry}"
+    site.steps = ["outrigger recompute"]
+    source = [f"--load={site.root / 'archive'}", f"--until={entry}"]
+    with by_dev(site, recording, "--nodes=1", f"--port-base={site.port_base}", *source):
+        site.take_steps()
+        check_answers(site.ask, recording.moments[entry])
+
+
+def move_to_edition(site: Any, recording: Any) -> None:
+    """Commands are refused, until a version names the edition and converts the stored times."""
+    with pytest.raises(old_data.Failed, match="edition"):
+        site.call("order", **old_data.order_of("early"))
+
+    file = site.root / "program" / recording.program[-1]
+    options = {"python": '"migrations", edition=2027', "typescript": "'migrations', edition: 2027"}
+    named = options[recording.kind]
+    file.write_text(file.read_text().replace(named.split(",")[0], named))
+    (site.root / "program/migrations/003_times.sql").write_text(CONVERT_TIMES)
+    site.control("upgrade")
 
 
 def check_work_goes_on(site: Any, recording: Any, way: str) -> None:
@@ -169,13 +218,16 @@ def check_work_goes_on(site: Any, recording: Any, way: str) -> None:
 def test_set_opens_with_the_answers_of_its_release(name: str, way: str) -> None:
     recording = SETS[name]
     with unpacked(name) as site, WAYS[way](site, recording):
-        if site.breaks():
-            site.skip_breaking_command()
-        wait_until("the cluster answers", lambda: site.ask(next(iter(recording.answers))))
-        check_answers(site.ask, recording.answers)
+        site.take_steps()
+        question = next(iter(recording.answers))
+        wait_until("the cluster answers", lambda: site.ask(question) is not None)
+        # Tables without the edition refuse a command that has no result, which its release would have run.
+        lacks_edition = recording.has_tables() and not recording.names_edition
+        check_answers(site.ask, recording.answers, recording.unanswered if lacks_edition else ())
 
-        if recording.names_edition or not recording.has_tables():
-            check_work_goes_on(site, recording, way)
+        if lacks_edition:
+            move_to_edition(site, recording)
+        check_work_goes_on(site, recording, way)
 
         # A node rebuilds what it takes for damaged, and would then pass all other checks.
         assert not list(site.root.glob("*/node*/machine/damaged"))
@@ -185,9 +237,19 @@ def test_set_opens_with_the_answers_of_its_release(name: str, way: str) -> None:
 def test_archive_has_the_answers_of_three_moments(name: str) -> None:
     recording = SETS[name]
     assert len(recording.moments) == 3
-    # The sets have no copies of an executable.
-    flags = recording.program if recording.kind == "executable" else []
 
     with unpacked(name) as site:
         for entry, answers in recording.moments.items():
-            check_answers(lambda it, entry=entry: site.ask_archive(entry, it, *flags), answers)
+            if recording.kind == "own state":
+                check_loaded_moment(site, recording, entry)
+            else:
+                check_answers(partial(site.ask_archive, entry), answers)
+
+
+def test_moment_of_an_earlier_level_is_read_without_firing_its_timers() -> None:
+    """A scratch node that raised its level would get an entry with the present time."""
+    with unpacked("3e42bcf2/python") as site:
+        log = site.run("log", "--archive", site.root / "archive").splitlines()
+        order = next(line for line in log if 'order {"item": "middle"' in line)
+        counts = "SELECT (SELECT count(*) FROM orders), count(*) FROM events WHERE item = 'middle'"
+        assert site.ask_archive(order.split()[0], f'sql "{counts}"')["rows"] == [[2, 0]]

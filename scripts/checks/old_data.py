@@ -28,6 +28,7 @@ PATIENCE_S = 90
 # A set has each kind of data three times: in a snapshot, before an upgrade, and at the end of its log.
 PARTS = ("snapshot", "middle", "log")
 EVENTS = "sql 'SELECT item, event FROM events ORDER BY 1, 2'"
+QUARANTINE = "outrigger quarantine"
 
 Kind = Literal["store", "own state", "executable", "python", "typescript"]
 # The answer to each question. A question is a line of HTTP with its body, or a command of `outrigger`.
@@ -46,6 +47,8 @@ class Recording:
     # Only this node is certain to have all acknowledged writes.
     leader: int = 1
     switches: list[str] = field(default_factory=list)
+    # The commands `tick` whose clients were still waiting at the crash.
+    unanswered: list[str] = field(default_factory=list)
     answers: Answers = field(default_factory=dict)
     # The answers of `as-of`, by the entry of the archive.
     moments: dict[str, Answers] = field(default_factory=dict)
@@ -84,6 +87,8 @@ class Site:
     variables: dict[str, str] = field(default_factory=dict)
     # The directory by which commands find the cluster.
     data: str = "data"
+    # The commands that the nodes may ask of an operator before they serve.
+    steps: list[str] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         for name in ("program", "switches"):
@@ -97,9 +102,8 @@ class Site:
     def switch_on(self, *names: str) -> None:
         for name in names:
             (self.root / "switches" / name).touch()
-
-    def breaks(self) -> bool:
-        return (self.root / "switches/break").exists()
+        if "break" in names:
+            self.steps.append(QUARANTINE)
 
     def install_typescript(self, sources: Path) -> None:
         package = self.root / "program/node_modules/outrigger"
@@ -144,9 +148,12 @@ class Site:
     @contextlib.contextmanager
     def dev(self, *flags: str | Path) -> Iterator[None]:
         try:
-            # If a command breaks the program, `dev` says so and fails, but the nodes run.
-            with contextlib.suppress(Failed) if self.breaks() else contextlib.nullcontext():
+            try:
                 self.control("dev", "--detach", *flags)
+            except Failed as failure:
+                # If the nodes wait for an operator, `dev` names the step and fails, but they run.
+                if not any(step in str(failure) for step in self.steps):
+                    raise
             yield
         finally:
             # It fails if the cluster has not started, or was killed.
@@ -173,10 +180,21 @@ class Site:
     def status(self, node: int = 1) -> Any:
         return json.loads(self.http("GET /v1/status", node=node))
 
-    def skip_breaking_command(self) -> None:
-        """Does what the node tells its operator to do."""
-        wait_until("the node names the entry", lambda: self.status()["poison_index"])
-        self.control("quarantine", str(self.status()["poison_index"]))
+    def take_steps(self) -> None:
+        """Takes each step that the first node names, until it has applied its whole log."""
+
+        def has_applied_all() -> bool:
+            status = self.status()
+            for step in self.steps:
+                if step in json.dumps(status):
+                    entry = [str(status["poison_index"])] if step == QUARANTINE else []
+                    self.control(*step.split()[1:], *entry)
+                    return False
+            is_attached = status["state_machine"] == "attached"
+            return bool(is_attached and status["applied_index"] == status["last_index"])
+
+        if self.steps:
+            wait_until("the node has applied its log", has_applied_all)
 
     def ask(self, question: str) -> Any:
         words = shlex.split(question)
@@ -184,9 +202,11 @@ class Site:
             return parsed(self.http(" ".join(words[:2]), body="".join(words[2:])))
         return parsed(self.control(*words, OUTRIGGER_OUTPUT="json"))
 
-    def ask_archive(self, entry: str, question: str, *flags: str) -> Any:
-        words = ["as-of", *flags, str(self.root / "archive"), entry, *shlex.split(question)]
-        return parsed(self.run(*words, OUTRIGGER_OUTPUT="json"))
+    def ask_archive(self, entry: str, question: str) -> Any:
+        words = ["as-of", str(self.root / "archive"), entry, *shlex.split(question)]
+        # An old version finds `node_modules` at its recorded path, which is gone, or above the scratch node.
+        scratch = str(self.root / "program")
+        return parsed(self.run(*words, OUTRIGGER_OUTPUT="json", TMPDIR=scratch))
 
 
 def parsed(text: str) -> Any:

@@ -288,8 +288,7 @@ def reopened(release: Release, site: Site, recording: Recording) -> Iterator[Sit
     copy = release.site(root)
     copy.switch_on(*recording.switches)
     with copy.dev(*recording.program):
-        if copy.breaks():
-            copy.skip_breaking_command()
+        copy.take_steps()
         yield copy
 
 
@@ -327,7 +326,8 @@ def record_stopped(release: Release, site: Site, recording: Recording) -> None:
     with new_cluster(site, recording), contextlib.ExitStack() as stack:
         write_part(release, site, recording, "snapshot")
         site.run("--data", site.root / "data", "snapshot", "node1")
-        has_archive = release.level >= ARCHIVES
+        # An archive is not whole without its copy of the executable, which is too large for a set.
+        has_archive = release.level >= ARCHIVES and recording.kind != "executable"
         note_moment = (
             stack.enter_context(archived(site, recording)) if has_archive else lambda: None
         )
@@ -350,6 +350,10 @@ def note_answers(release: Release, site: Site, recording: Recording) -> None:
             recording.finished = finish_work(copy, recording)
 
 
+def load_name(client: int, number: int) -> str:
+    return f"load/{client}/{number:04}"
+
+
 @contextlib.contextmanager
 def load(site: Site, recording: Recording, clients: int = CLIENTS) -> Iterator[list[int]]:
     """Yields how many writes of each client are acknowledged. A client ends at its first failure."""
@@ -359,7 +363,7 @@ def load(site: Site, recording: Recording, clients: int = CLIENTS) -> Iterator[l
     def write(client: int) -> None:
         with contextlib.suppress(Failed):
             while not has_ended.is_set():
-                name = f"load/{client}/{acknowledged[client]:04}"
+                name = load_name(client, acknowledged[client])
                 if recording.has_tables():
                     site.call("tick", name=name)
                 else:
@@ -406,27 +410,32 @@ def record_crashed_store(release: Release, site: Site, recording: Recording) -> 
     # A write without an answer survives or not, as the next election goes.
     with reopened(release, site, recording) as copy:
         for client, count in enumerate(acknowledged):
-            question = f"GET /v1/kv?prefix=load/{client}/&limit={count}"
-            wait_until("the cluster answers", partial(copy.ask, question))
-            recording.answers[question] = lasting(copy.ask(question))
-            assert len(recording.answers[question]["pairs"]) == count
+            for name in (load_name(client, number) for number in range(count)):
+                question = f"GET /v1/kv/{name}"
+                wait_until("the write has survived", partial(copy.ask, question))
+                recording.answers[question] = copy.ask(question)
 
 
 def record_crashed_tables(release: Release, site: Site, recording: Recording) -> None:
     """The last commands are in the log of each node, but have no result, because the first of them hangs."""
 
     def have_same_log() -> bool:
-        statuses = [site.status(node) for node in range(1, recording.nodes + 1)]
-        return len({it[name] for it in statuses for name in ("last_index", "commit_index")}) == 1
+        """The log must also stay the same for a while, because the last command of a client may be on its way."""
+        ends = set()
+        for _, node in itertools.product(range(20), range(1, recording.nodes + 1)):
+            status = site.status(node)
+            ends |= {status["last_index"], status["commit_index"]}
+        return len(ends) == 1
 
     with new_cluster(site, recording):
         write_part(release, site, recording, "snapshot")
         recording.leader = leader_of(site, recording)
-        with load(site, recording, 1 if recording.switches else CLIENTS):
+        with load(site, recording, 1 if recording.switches else CLIENTS) as acknowledged:
             site.switch_on("hang")
             wait_until("a command hangs", (site.root / "switches/hangs").exists)
             wait_until("all nodes have the same log", have_same_log)
             kill_all(site)
+    recording.unanswered = [load_name(*it) for it in enumerate(acknowledged)]
     note_answers(release, site, recording)
 
 
