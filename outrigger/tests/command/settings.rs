@@ -121,6 +121,13 @@ fn misspelt_variables_get_a_warning() {
 }
 
 #[test]
+fn flags_that_can_have_a_token_are_not_printed() {
+    let root = tempfile::tempdir().unwrap();
+    let text = shell(root.path(), "outrigger node --raft-flags=--join-token= --print-config");
+    assert!(text.contains("raft_flags is not shown"), "{text}");
+}
+
+#[test]
 fn ports_without_authentication_are_on_loopback_only() {
     let mut cluster = Cluster::new();
     let [member, machine] = [2, 5].map(|offset| cluster.port(1, offset));
