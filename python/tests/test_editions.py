@@ -12,12 +12,12 @@ from typing import Any
 import pytest
 import sqlalchemy  # noqa: F401 (Only a program with it can have models.)
 from outrigger._program.conversation import read_request
+from support.pages import blocks
 from support.workflows import DAY
 
 from outrigger import App, Reader, Sandbox, Transaction
 
-CONVERSION = """UPDATE bills SET at = CASE WHEN at GLOB '*.000000*' THEN substr(at, 1, 19)
-    WHEN at GLOB '*.???000*' THEN substr(at, 1, 23) ELSE rtrim(at, 'Z') END"""
+(CONVERSION,) = blocks("docs/reference/editions.md", "sql")
 BILLS = "CREATE TABLE bills (total TEXT COLLATE decimal, at TEXT)"
 NOON = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)
 OLD_LOOP = "for round in range(4):\n await flow.call(note, 'old')\n await flow.sleep(DAY)\n await flow.call(note, 'old end')"
