@@ -183,8 +183,8 @@ built_release() { # COMMIT
 tests() { # [PART_OF_A_NAME…]
   local profile=default filter=(--skip slow_) PATH=$PATH
   [[ -z $all ]] || profile=all filter=()
-  # They take minutes of CPU. Stages of --long run them.
-  ((${#long[@]} > 0)) || filter+=(--skip slow_thousand_kinds_of_damage --skip slow_simultaneous_joins)
+  # They take minutes of CPU, the first ones for builds of earlier releases. Stages of --long run them.
+  ((${#long[@]} > 0)) || filter+=(--skip old_nodes:: --skip slow_thousand_kinds_of_damage --skip slow_simultaneous_joins)
   # They start Python thousands of times, and must work without any package.
   python3 -m venv --without-pip "$work/python" 2>/dev/null && PATH=$work/python/bin:$PATH
   if cargo nextest --version >/dev/null 2>&1; then

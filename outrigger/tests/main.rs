@@ -21,6 +21,7 @@ mod cluster {
     mod machine;
     mod members;
     mod middle;
+    mod old_nodes;
     mod peers;
     mod privacy;
     mod recent_reads;

@@ -70,7 +70,10 @@ fn slow_same_seed_gives_the_same_run() {
 #[test]
 fn slow_simulated_clusters_with_tables_survive_faults_and_migrations() {
     let mut coverage = Coverage::default();
-    for seed in 1..=3 {
+    for seed in 1..=20 {
+        if seed > 3 && coverage.missing_of(Feature::Tables).next().is_none() {
+            break;
+        }
         let report = run(seed, &Plan::of(seed, CHAOS_SECONDS).with(Feature::Tables), false);
         let repeat = format!("simulate --seed {seed} --chaos {CHAOS_SECONDS} --with tables");
         coverage.add(&report.unwrap_or_else(|failure| panic!("{repeat}: {failure}")).coverage);

@@ -1,5 +1,7 @@
 //! Levels: the log says which kinds of entries, formats and rules the cluster uses.
 //!
+//! New entries are written only at the [`FLOOR`] or above. Lower levels occur in stored data, and are only replayed.
+//!
 //! | level | new |
 //! |---|---|
 //! | 0 | everything of the releases without levels |
@@ -28,6 +30,10 @@ pub const KNOWN: Level = 14;
 
 /// Lowest level at which entries are written. A leader that finds a lower one raises it to this level with one entry.
 pub const FLOOR: Level = 14;
+
+/// What to do about nodes that cannot run beside this release. It is a sentence without its full stop.
+pub const STOP_ALL_NODES: &str = "Stop all nodes, install this release on each, run `outrigger level release` on each, \
+                                  and start them again";
 
 /// Entries name their caller from this level on, and tokens can be revoked.
 pub const CALLERS: Level = 6;

@@ -28,7 +28,7 @@ use protocol::machine::versions::Version;
 
 pub use self::result_entry::{Joiner, ResultPart};
 pub(crate) use self::result_mark::{MAX_MARKED_ENTRIES, ResultMark};
-pub(crate) use self::tagged::{MARKS_LEVEL, Tagged};
+pub(crate) use self::tagged::Tagged;
 use crate::consensus::Index;
 
 /// Length of the header.
@@ -229,6 +229,12 @@ impl Command {
         Bytes::copy_from_slice(&level.to_be_bytes())
     }
 
+    /// Returns the new level, if this payload raises the level.
+    pub(crate) fn level_of(payload: &Bytes) -> Option<Level> {
+        let raise = Some(payload).filter(|it| it.first() == Some(&(Kind::Level as u8)));
+        raise.and_then(Self::decode).map(|it| it.level())
+    }
+
     /// The new level.
     pub fn level(&self) -> Level {
         self.body.as_ref().try_into().map_or(0, Level::from_be_bytes)
@@ -246,7 +252,7 @@ impl Command {
         (Version(version), (from > 0).then_some(Index(from)))
     }
 
-    /// Returns the body of a [`Kind::Switch`] that takes back the version `bad`. It needs level 13.
+    /// Returns the body of a [`Kind::Switch`] that takes back the version `bad`.
     pub fn rollback_body(bad: Version, target: Version) -> Bytes {
         [target.0, 0, bad.0].map(u64::to_be_bytes).concat().into()
     }

@@ -55,6 +55,7 @@
 //! | [`membership`] | identity of the node; which change of the members comes next |
 //! | [`snapshots`] | the snapshot files |
 //! | `shown`, [`session`], [`command`] | entries for people; the table that recognises retries; the header of an entry |
+//! | `old_levels` | the rules by which entries below the floor are replayed |
 //! | [`wal`] | the write-ahead log |
 //! | [`consensus`] | Raft without I/O: elections, replication, membership changes |
 //!
@@ -84,6 +85,7 @@ mod intake;
 pub mod membership;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod offline;
+mod old_levels;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod peer;
 #[cfg_attr(not(clippy), doc(hidden))]

@@ -43,6 +43,7 @@ mod pipeline {
     mod copies;
     mod entries;
     mod fixture;
+    mod floor;
     mod level_hold;
     mod levels;
     mod machine;

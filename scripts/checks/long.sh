@@ -54,7 +54,7 @@ long_old_data() {
 
 long_releases() {
   # The scenario has a network of its own, in which cargo reaches no registry.
-  built_release "$previous_release" &&
+  built_release "$previous_release" && built_release a4231c1b && tests old_nodes:: &&
     scenario releases "$previous_release" --clients 8 --waiting 300 --orders 20 --faults 1 --moments 5
 }
 

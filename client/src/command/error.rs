@@ -114,8 +114,6 @@ pub(crate) enum RotationError {
          --without {address}"
     )]
     Node { address: String, reason: anyhow::Error },
-    #[error("--grace: {}. Nothing was changed", protocol::level::lacking(protocol::level::CALLERS, *.0))]
-    Level(protocol::level::Level),
     /// The key file of this command cannot be written.
     #[error(transparent)]
     File(KeyFileError),

@@ -7,15 +7,13 @@
 use std::time::Duration;
 
 use super::error::{CliError, RotationError};
+use super::naming;
 use super::output::Report;
-use super::{naming, nodes};
 use crate::link::within;
 use crate::{Client, MemberStatus, Options};
 use protocol::client::connect;
-use protocol::client::health::MonitorServiceClient;
 use protocol::compat::Seat;
 use protocol::keys::{ClusterKeys, KeyFile};
-use protocol::level;
 use protocol::wire::{Credentials, Endpoint};
 
 /// Between two steps, the gossip daemons read the changed key file. They look at it once a second.
@@ -48,17 +46,6 @@ pub(super) async fn rotate(
     grace: Option<Duration>,
 ) -> Result<Report, CliError> {
     let members = members_without(client, without).await?;
-    if grace.is_some() {
-        // A node of an earlier release would forget the old key.
-        let leader = nodes::leader(client).await?;
-        let ask = async |node: &MonitorServiceClient| {
-            node.level(within(STEP_PAUSE)).await.map(Ok::<_, String>)
-        };
-        let level = nodes::call(client.options(), &leader, ask).await.map_or(0, |it| it.cluster);
-        if level < level::CALLERS {
-            return Err(RotationError::Level(level).into());
-        }
-    }
     let addresses = members.into_iter().map(|member| member.raft_address);
     let addresses: Vec<String> = addresses.filter(|address| !address.is_empty()).collect();
     let new = ClusterKeys::random();

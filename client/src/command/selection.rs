@@ -161,9 +161,7 @@ impl<'a> Selection<'a> {
         if own_tables::functions(client).await.is_none()
             || !has_table(client, "outrigger_versions").await?
         {
-            return Err(failure(
-                "only the tables of a program know the version of their work, from level 14 on",
-            ));
+            return Err(failure("only the tables of a program know the version of their work"));
         }
 
         let sql =

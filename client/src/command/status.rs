@@ -8,10 +8,8 @@ use protocol::client::health::Health;
 use protocol::client::operator::{Operator, Request};
 use protocol::client::schedules::Schedules;
 use protocol::compat::{MachineState, Role};
-use protocol::internal::RESULTS_LEVEL;
 use protocol::internal::lineage::Lineage;
 use protocol::level::LevelStatus;
-use protocol::machine::PROGRAM_TYPE;
 use protocol::wall_clock_ms;
 use serde_json::{Value, json};
 
@@ -41,18 +39,6 @@ impl Details {
     /// `None` if there is nothing to say.
     fn effects_line(&self) -> Option<String> {
         self.effects.as_ref().filter(|it| it.waiting > 0 || it.is_held).map(effects::line)
-    }
-
-    /// Returns what the author of a program must know while the cluster is at an earlier level. A node
-    /// of such a release does not say whether its program has tables.
-    fn old_rule(&self) -> Option<String> {
-        let level = self.level?.cluster;
-        (self.status.machine_type == PROGRAM_TYPE && level < RESULTS_LEVEL).then(|| {
-            format!(
-                "below level {RESULTS_LEVEL}, also a program with tables runs on every node, and must be \
-                 deterministic. This cluster has level {level}"
-            )
-        })
     }
 
     fn failure(&self) -> Option<&str> {
@@ -190,7 +176,6 @@ fn lines_of(told: &Details, members: &[MemberStatus]) -> String {
         let known = known.map(|known| format!(" (this node knows {known})")).unwrap_or_default();
         rows.push(row(["level", &format!("{cluster}{known}")]));
     }
-    rows.extend(told.old_rule().map(|rule| row(["note", &rule])));
     let writes = match (&told.health, told.failure()) {
         (None, _) => UNKNOWN.to_owned(),
         (_, Some(failure)) => format!("FAIL: {failure}"),
@@ -247,13 +232,6 @@ fn table_of_statuses(statuses: &[Attempted<Details>], members: &[MemberStatus]) 
     if let Some(line) = leaders.max_by_key(|told| told.status.term).and_then(|it| it.effects_line())
     {
         let _ = write!(text, "\n\nEffects: {line}");
-    }
-    if let Some(rule) = answers
-        .iter()
-        .max_by_key(|told| told.level.map(|it| it.cluster))
-        .and_then(|it| it.old_rule())
-    {
-        let _ = write!(text, "\n\nNote: {rule}");
     }
     let mut backups = Schedules::default();
     answers.iter().filter_map(|told| told.backups.clone()).for_each(|known| backups.merge(known));
@@ -348,22 +326,6 @@ mod tests {
         let told = ("h:1".parse().unwrap(), Ok(Details { status, ..Details::default() }));
         let text = table_of_statuses(&[told], &[]);
         assert!(text.contains(busy) && !text.contains("fails"), "{text}");
-    }
-
-    #[test]
-    fn only_a_program_below_the_level_of_results_is_reminded_of_the_old_rule() {
-        for (machine, cluster, is_reminded) in
-            [(PROGRAM_TYPE, 8, true), (PROGRAM_TYPE, 9, false), ("kv", 8, false)]
-        {
-            let status = NodeStatus { machine_type: machine.to_owned(), ..NodeStatus::default() };
-            let level = Some(LevelStatus { cluster, known: Some(9) });
-            let told = Details { status, level, ..Details::default() };
-            let texts = [
-                lines_of(&told, &[]),
-                table_of_statuses(&[("h:1".parse().unwrap(), Ok(told))], &[]),
-            ];
-            assert_eq!(texts.map(|it| it.contains("must be deterministic")), [is_reminded; 2]);
-        }
     }
 
     #[test]

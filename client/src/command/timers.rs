@@ -7,7 +7,7 @@ use anyhow::anyhow;
 use clap::{Args, Subcommand};
 use protocol::client::operator::{CallError, Operator, Request, Timers};
 use protocol::internal::edits::Edit;
-use protocol::machine::timers::{LEVEL, Listing, MAX_EVENTS, MAX_LISTED, Selection, Work};
+use protocol::machine::timers::{Listing, MAX_EVENTS, MAX_LISTED, Selection, Work};
 use serde_json::{Value, json};
 
 use super::error::CliError;
@@ -79,7 +79,7 @@ pub(super) async fn run(
                 "failed": failed, "refused": refused, "keeps_failed_work": keeps_failed_work,
             });
             add_arguments(client, &listing, &mut json).await;
-            Ok(Report::new(text(&listing, keeps_failed_work), json))
+            Ok(Report::new(text(&listing), json))
         }
         Action::Fire { id } => {
             let result =
@@ -196,7 +196,7 @@ fn retried(Changed { ended, refused, failed }: &Changed) -> Report {
     Report::new(lines.join("\n"), json).with_exit_code(u8::from(!is_success))
 }
 
-fn text(listing: &Listing, keeps_failed_work: bool) -> String {
+fn text(listing: &Listing) -> String {
     let Listing { waiting_count, failed_count, waiting, failed, refused, .. } = listing;
     let what = |it: &Work| match (&it.command, &it.effect) {
         (Some(command), _) if it.workflow.is_some() => command.clone(),
@@ -229,9 +229,7 @@ fn text(listing: &Listing, keeps_failed_work: bool) -> String {
     if text.contains('…') {
         text.push_str("\nWith tables, --output json has the whole arguments");
     }
-    if !keeps_failed_work {
-        let _ = write!(text, "\nWork that fails is dropped until level {LEVEL}: upgrade all nodes");
-    } else if *failed_count > 0 {
+    if *failed_count > 0 {
         text.push_str(
             "\nFailed work runs again with the next version, or with `outrigger timers retry ID`",
         );

@@ -8,6 +8,8 @@ use std::process::ExitCode;
 
 use anyhow::{Result, anyhow};
 use clap::{Args, ValueEnum};
+use protocol::level::{FLOOR, STOP_ALL_NODES};
+use raft::offline::level::below_floor;
 use raft::process::level_hold;
 
 use crate::os::error::usage;
@@ -49,14 +51,22 @@ pub(crate) fn run(level: &Level) -> Result<ExitCode> {
         )));
     }
     let holds = level.action == Action::Hold;
+    if holds && let Some((node, level)) = nodes.iter().find_map(|it| Some((it, below_floor(it)?))) {
+        return Err(anyhow!(
+            "the node in {} has level {level}, but this release cannot hold a level below {FLOOR}. Nothing was changed. \
+             Only a backup leads back to the old release, so make one first. {STOP_ALL_NODES}",
+            node.display()
+        ));
+    }
+
     for node in nodes {
         level_hold::set(&node, holds).map_err(|error| failed("change", &node, error))?;
         let state = if holds { "holds" } else { "does not hold" };
         print(&format!("The node in {} {state} the level.\n", node.display()));
     }
     print(if holds {
-        "A hold counts when its node runs release 0.1.1 or later; `outrigger status` then shows it. Run this \
-         on the other machines, too, and for each node that you add.\n"
+        "`outrigger status` shows the hold while its node runs. Run this on the other machines, too, and for \
+         each node that you add.\n"
     } else {
         "The level can rise when no node holds it. `outrigger status` names those that do. A stopped \
          node lets go when it starts again.\n"

@@ -302,28 +302,6 @@ fn slow_etcdctl_works_within_a_prefix_with_a_certificate_and_a_renewed_one_is_lo
     });
 }
 
-#[test]
-fn name_writes_no_entry_that_a_held_level_lacks() {
-    let cluster = Cluster::new();
-    fs::create_dir_all(format!("{}/node1", cluster.data())).unwrap();
-    fs::write(format!("{}/node1/hold-level", cluster.data()), "").unwrap();
-    cluster.start(&["--nodes", "1"]);
-    let root = format!(
-        "outrigger --endpoints {} --token {}",
-        cluster.address(1, RAFT),
-        token(&cluster, "admin --name root")
-    );
-    expect_outputs(
-        cluster.root(),
-        &[
-            (&format!("{root} snapshot"), "holds a snapshot"),
-            (&format!("{root} get k"), "level 6"),
-            ("outrigger --data data revoke root", "level 6"),
-            ("outrigger --data data log | grep -c root", "0"),
-        ],
-    );
-}
-
 /// Found from outside: a reader got the results, and a monitor was told that there was no election.
 #[test]
 fn overview_has_answers_only_for_an_admin_and_says_what_it_hides() {

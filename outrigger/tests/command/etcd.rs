@@ -5,8 +5,6 @@ use std::time::{Duration, Instant};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
-use super::levels::wait_for_level;
-use super::releases::{fixtures, unpack};
 use crate::harness::cluster::Cluster;
 use crate::harness::command::fail;
 use crate::harness::plain_http::{Http, ask};
@@ -109,24 +107,11 @@ fn all_interfaces_and_nodes_see_one_store_and_a_lease_ends_by_itself() {
 }
 
 #[test]
-fn largest_value_waits_for_its_level_and_then_passes_each_way_and_a_snapshot() {
-    let of_level_4 = |path: &std::path::PathBuf| path.ends_with("e04ced70/3-log");
-    let cluster = fixtures("3-log").filter(of_level_4).map(|it| unpack(&it)).next().unwrap();
-    cluster.control(&["level", "hold"]);
-    cluster.start(&["--etcd"]);
+fn largest_value_passes_each_way_and_a_snapshot() {
+    let cluster = Cluster::started(&["--etcd"]);
     cluster.make_leader(1);
-    let (old, largest) = ("o".repeat(1016 << 10), "x".repeat(1536 << 10));
+    let largest = "x".repeat(1536 << 10);
     let write = |value: &str| ask(&cluster, 2, "PUT /v1/kv/big", &[], value);
-    assert_eq!(write(&old).status, 204);
-    for value in [&format!("{old}!"), &largest] {
-        let refused = write(value).body;
-        assert!(refused.contains("needs level 5, but the cluster has level 4"), "{refused}");
-    }
-    cluster.refuses(&["append", "big", "!"], "up to 1040384");
-
-    cluster.control(&["level", "release"]);
-    (1..=3).for_each(|node| wait_for_level(&cluster, node));
-    cluster.client(&["append", "big", "!"]);
     let first = put(&cluster, 3, "big", &largest);
     assert_eq!((write(&largest).status, write(&format!("{largest}!")).status), (204, 413));
     let mut watch = connect(&cluster, 2);

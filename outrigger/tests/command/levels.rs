@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use protocol::level::KNOWN;
+use protocol::level::{FLOOR, KNOWN};
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, LogId, Payload, Persist};
 use raft::snapshots::storage::{self, Store};
@@ -111,5 +111,5 @@ fn new_cluster_of_a_program_answers_only_at_the_level_that_checks_results() {
     assert_eq!(ask(&cluster, 1, "POST /v1/submit", &[], "5").body, "5");
     let metrics = ask(&cluster, 1, "GET /metrics", &[], "").body;
     let checks = |level| metrics.contains(&format!("\noutrigger_level {level}\n"));
-    assert!((4..=KNOWN).any(checks), "{metrics}");
+    assert!((FLOOR..=KNOWN).any(checks), "{metrics}");
 }

@@ -1,5 +1,6 @@
 //! What an operator needs for an upgrade: the release that each node runs, and a hold of the level.
 
+use protocol::level::FLOOR;
 use protocol::release::NUMBER;
 use serde_json::Value;
 
@@ -8,6 +9,7 @@ use super::releases::{fixtures, unpack};
 use crate::harness::cluster::Cluster;
 use crate::harness::command::{fail, succeed};
 use crate::harness::plain_http::ask;
+use crate::harness::wait::wait_until;
 
 const STATUS: &[&str] = &["status", "--all"];
 
@@ -32,19 +34,23 @@ fn programs_status_and_metrics_show_the_release_with_its_commit() {
 }
 
 #[test]
-fn data_of_an_earlier_release_keeps_its_level_until_the_last_node_lets_go() {
-    let of_level_2 = |path: &std::path::PathBuf| path.ends_with("54bdf03a/3-log");
-    let cluster = fixtures("3-log").filter(of_level_2).map(|it| unpack(&it)).next().unwrap();
+fn hold_is_shown_until_the_last_node_lets_go() {
+    let cluster = Cluster::started(&[]);
+    (1..=3).for_each(|node| wait_for_level(&cluster, node));
     let directory = |node| format!("{}/node{node}", cluster.data());
     cluster.control(&["level", "hold"]);
-    cluster.start(&[]);
-    cluster.until_told(STATUS, "level 2 is held by node1, node2, node3. To let go, run");
+    cluster.until_told(
+        STATUS,
+        &format!("level {FLOOR} is held by node1, node2, node3. To let go, run"),
+    );
 
     for node in [1, 2] {
         succeed(&["level", "release", "--data", &directory(node)]);
     }
-    let by_the_third = "node1, node2, node3: level 2 is held by node3. To let go, run `outrigger \
-                        level release` there. No hold is known of node1, node2";
+    let by_the_third = &format!(
+        "node1, node2, node3: level {FLOOR} is held by node3. To let go, run `outrigger \
+                        level release` there. No hold is known of node1, node2"
+    );
     cluster.until_told(STATUS, by_the_third);
     cluster.control(&["stop"]);
     cluster.start(&[]);
@@ -52,13 +58,43 @@ fn data_of_an_earlier_release_keeps_its_level_until_the_last_node_lets_go() {
     cluster.client(&["put", "a", "1"]);
     cluster.until_told(STATUS, by_the_third);
     let metrics = ask(&cluster, 1, "GET /metrics", &[], "").body;
-    for line in ["outrigger_level 2", "outrigger_level_held{name=\"node3\"} 1"] {
+    for line in [&format!("outrigger_level {FLOOR}"), "outrigger_level_held{name=\"node3\"} 1"] {
         assert!(metrics.lines().any(|it| it == line), "{line}: {metrics}");
     }
 
     cluster.control(&["level", "release"]);
+    wait_until("no node holds the level", || !cluster.succeed(1, &["status"]).contains("is held"));
+}
+
+#[test]
+fn data_below_the_floor_cannot_be_held_and_does_not_start_with_a_hold() {
+    let of_level_3 = |path: &std::path::PathBuf| path.ends_with("cc7d8ecf/3-log");
+    let cluster = fixtures("3-log").filter(of_level_3).map(|it| unpack(&it)).next().unwrap();
+    let hold = |node| std::path::Path::new(&cluster.directory(node)).join("hold-level");
+    cluster.refuses(&["level", "hold"], "has level 3, but this release cannot hold");
+    assert!((1..=3).all(|node| !hold(node).exists()));
+
+    // The old release has written these files.
+    (1..=3).for_each(|node| std::fs::write(hold(node), "").unwrap());
+    let told = cluster.fails_to_start(&[], "holds level 3, but this release needs");
+    assert!(told.contains("`outrigger level release --data"), "{told}");
+    cluster.refuses(&["level", "hold"], "has level 3");
+
+    cluster.control(&["level", "release"]);
+    cluster.start(&[]);
     wait_for_level(&cluster, 1);
-    assert!(!cluster.succeed(1, &["status"]).contains("is held"));
+}
+
+#[test]
+fn new_cluster_with_a_hold_begins_at_the_floor() {
+    let cluster = Cluster::new();
+    for node in 1..=3 {
+        std::fs::create_dir_all(cluster.directory(node)).unwrap();
+        std::fs::write(format!("{}/hold-level", cluster.directory(node)), "").unwrap();
+    }
+    cluster.start(&[]);
+    cluster.client(&["put", "a", "1"]);
+    cluster.until_told(STATUS, &format!("level {FLOOR} is held by node1, node2, node3"));
 }
 
 #[test]

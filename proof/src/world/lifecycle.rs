@@ -160,15 +160,13 @@ impl World {
         let log_time_ms = self.invariants.newest_stamp_ms(&core).unwrap_or(log_time_ms);
         let membership = Arc::new(core.status().membership);
         let commits = DigestCommits::new(first, session_table)
-            .with_known_level(self.plan.level())
             .with_doubt(here.is_doubted)
-            .with_passed(here.passed)
             .with_machine_timeout(self.plan.machine_timeout_ticks)
             .with_compare_interval(self.plan.has(Feature::Comparisons).then_some(COMPARE_TICKS));
         let mut entries =
             DigestEntries::new(core, &tail, commits, Autopilot::new(self.plan.policy))
                 .with_tick_ms(self.plan.tick / MS)
-                .with_first_command_delayed(self.plan.has(Feature::Tables))
+                .awaiting_machine()
                 .after_time(log_time_ms);
         entries.handle_extra(ExtraEvent::HasArchiver(self.plan.has(Feature::Fence)));
         let log = Log {
@@ -252,13 +250,16 @@ impl World {
             nodes: [(here.node, info)].into(),
             ..Membership::default()
         };
+        if self.plan.has_old_tail {
+            return self.inherit_old_tail(slot, membership);
+        }
         self.send_to_entries(slot, EntriesEvent::Bootstrap(membership));
     }
 
     fn start_machine(&mut self, slot: usize) {
         let here = &mut self.slots[slot];
-        let (script, names_level) = (here.script.as_ref(), self.plan.has_features());
-        let machine = match MachineProcess::start(&here.machine_disk, script, names_level) {
+        let script = here.script.as_ref();
+        let machine = match MachineProcess::start(&here.machine_disk, script) {
             Ok(machine) => machine,
             Err(error) => return self.machine_exits(slot, &error),
         };

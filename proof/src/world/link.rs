@@ -254,7 +254,7 @@ impl World {
         let event = match answer {
             Ok(Info { applied_term, applied_index, name, version, .. }) => {
                 let applied = LogId::new(Term(applied_term), Index(applied_index));
-                let (attachment, version) = (ticket.1, self.announced(version));
+                let attachment = ticket.1;
                 let event = MachineEvent::Attached { attachment, applied, name, version };
                 let Some(process) = &self.slots[slot].machine else { return Ok(()) };
                 let machine = process.host.machine();

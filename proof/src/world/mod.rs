@@ -65,6 +65,7 @@ mod machine;
 mod member_process;
 mod nemesis;
 mod network;
+mod old_tail;
 mod peers;
 mod plan;
 mod queue;

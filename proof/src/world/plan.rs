@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::internal::AMOUNTS_LEVEL;
-use protocol::level::{KNOWN, Level, SOUND_TABLES};
+use protocol::level::{FLOOR, KNOWN};
 use raft::consensus::{Config, NodeId};
 use raft::membership::autopilot::Policy;
 use rand::RngExt;
@@ -36,6 +35,7 @@ pub enum PlantedBug {
 
 /// Settings of a run. Times are in microseconds.
 #[derive(Clone, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Plan {
     /// How long faults are injected.
     pub chaos: Time,
@@ -75,11 +75,15 @@ pub struct Plan {
     pub has_versions: bool,
     /// Whether the programs have timers and effects. Needs `has_programs`.
     pub has_agenda: bool,
+    /// Whether the cluster begins with the log of an earlier release.
+    pub has_old_tail: bool,
     /// The features to use, as far as the state machine has them. See [`Plan::has`].
     pub features: BTreeSet<Feature>,
     /// The planted violation, if any.
     pub plant: Option<PlantedBug>,
 }
+
+const _: () = assert!(KNOWN == FLOOR, "let the simulator use the new level");
 
 impl Plan {
     /// Returns the plan of a seed, with faults for this many simulated seconds.
@@ -129,6 +133,7 @@ impl Plan {
             has_programs: rng.random_ratio(1, 4),
             has_versions: false,
             has_agenda: false,
+            has_old_tail: false,
             features: BTreeSet::new(),
             plant: None,
         };
@@ -159,13 +164,6 @@ impl Plan {
             }
     }
 
-    /// Returns the level to which the cluster rises. The last six change only how tables run, and tables
-    /// must also be tried as they run below them.
-    pub fn level(&self) -> Level {
-        const { assert!(KNOWN == AMOUNTS_LEVEL, "let the simulator use the new level") };
-        if self.has(Feature::Once) { AMOUNTS_LEVEL } else { SOUND_TABLES }
-    }
-
     /// Returns whether the run uses any feature.
     pub fn has_features(&self) -> bool {
         self.features.iter().any(|feature| self.has(*feature))
@@ -177,8 +175,11 @@ impl Plan {
         self.features.insert(feature);
         match feature {
             Feature::Comparisons => self.with_versions(),
-            Feature::Tables => Self { has_agenda: false, ..self.with_versions() },
-            Feature::Once => self.with(Feature::Tables),
+            Feature::Tables => Self { has_old_tail: true, ..self.with(Feature::Once) },
+            Feature::Once => {
+                self.features.insert(Feature::Tables);
+                Self { has_agenda: false, ..self.with_versions() }
+            }
             // The fewest clients that a seed draws, because these runs are slow.
             Feature::Brakes | Feature::Fence => Self { clients: 8, ..self.with(Feature::Once) },
             Feature::Quarantine | Feature::Packages => Self { has_programs: true, ..self },

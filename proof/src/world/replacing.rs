@@ -60,7 +60,7 @@ impl World {
         here.node = node;
         here.boot = 0;
         here.cluster = None;
-        (here.is_doubted, here.passed) = (false, None);
+        here.is_doubted = false;
         here.incarnation = 0;
         here.disk = SimulatedDisk::seeded(stream(self.seed, &format!("disk {slot} {generation}")));
         let rng = stream(self.seed, &format!("machine {slot} {generation}"));

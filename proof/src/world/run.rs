@@ -160,7 +160,6 @@ fn new_slot(seed: u64, slot: usize, plan: &Plan, epoch: Instant, rng: &mut super
         boot: 0,
         cluster: None,
         is_doubted: false,
-        passed: None,
         disk: SimulatedDisk::seeded(stream(seed, &format!("disk {slot} 0"))),
         machine_disk: MachineDisk::new(
             rng.random_bool(0.6),

@@ -1,7 +1,6 @@
 //! A machine: its disks, identity, clock and processes.
 
 use raft::consensus::{HardState, Index, LogId, NodeId};
-use raft::pipeline::digest_commits::Passed;
 
 use super::event::{Part, Process};
 use super::machine::{MachineDisk, MachineProcess, Script};
@@ -23,8 +22,6 @@ pub struct Slot {
     pub cluster: Option<u128>,
     /// Whether the data directory says that the state must not be used.
     pub is_doubted: bool,
-    /// The switch that the data directory names.
-    pub passed: Option<Passed>,
     /// Raft's disk.
     pub disk: SimulatedDisk,
     /// The state machine's disk.

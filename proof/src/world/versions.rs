@@ -133,8 +133,7 @@ impl World {
             link.own.clone_from(&own);
             self.send_to_entries(slot, EntriesEvent::OwnFiles(own.map(Box::new)));
         }
-        let waits = status.versions.needs_snapshot && !self.pass_switch(slot);
-        if is_saving || waits || self.is_snapshot_owed(slot) {
+        if is_saving || status.versions.needs_snapshot {
             self.begin_snapshot(slot);
         }
         if status.versions.needs_snapshot || status.machine.starts_with(SWITCHING) {

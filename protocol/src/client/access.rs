@@ -6,7 +6,6 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::level::{self, Level};
 use crate::token::{Limits, Role, Token, TokenId};
 
 /// Most revocations.
@@ -82,14 +81,6 @@ pub enum Change {
     Grant(String, Rights),
     /// Lets the certificates with this name see only metrics and health.
     GrantMonitor(String),
-}
-
-impl Change {
-    /// Returns the first level that has this entry.
-    #[doc(hidden)]
-    pub fn level(&self) -> Level {
-        if matches!(self, Self::GrantMonitor(_)) { level::SOUND_TABLES } else { level::CALLERS }
-    }
 }
 
 impl Access {

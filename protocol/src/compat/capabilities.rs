@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::kv::command::Command;
 use crate::level::{self, FIRST_OF_STORE, Level};
 use crate::machine::versions::Version;
-use crate::machine::{KV_TYPE, PROGRAM_TYPE, agenda, queries, timers};
+use crate::machine::{KV_TYPE, PROGRAM_TYPE, agenda, queries};
 
 const APPLY_CALL: &str = "call.apply";
 const DESCRIBE_CALL: &str = "call.describe";
@@ -41,7 +41,7 @@ pub struct Capabilities {
     /// It takes [`Call::AwaitWrites`](crate::machine::calls::Call::AwaitWrites) and
     /// [`Call::Functions`](crate::machine::calls::Call::Functions), if it has tables.
     pub takes_observing_calls: bool,
-    /// It keeps [failed work](timers), and lists its timers.
+    /// It keeps [failed work](crate::machine::timers), and lists its timers.
     pub keeps_failed_work: bool,
     /// Its node keeps [tables](crate::machine::tables) for it. Its queries run beside the commands.
     pub has_tables: bool,
@@ -131,11 +131,6 @@ impl Capabilities {
         add(version, &format!("+{CALLERS}"));
     }
 
-    /// Whether work that fails at an entry of this level is kept.
-    pub fn keeps_failed_work_at(self, level: Level) -> bool {
-        self.keeps_failed_work && level >= timers::LEVEL
-    }
-
     /// Names the state machine of this type, for operators.
     pub fn describe(name: &str) -> String {
         match Self::of_type(name).kind {
@@ -203,7 +198,6 @@ mod tests {
         assert!(released.has_agenda && released.takes_many_reads && !released.takes_apply_call);
         assert!(new.takes_describe_call && !released.takes_describe_call);
         assert!(new.takes_timers_call && !released.takes_timers_call);
-        let keeps = [(new, 3), (new, 4), (released, 4)].map(|(it, at)| it.keeps_failed_work_at(at));
-        assert_eq!(keeps, [false, true, false]);
+        assert!(new.keeps_failed_work && !released.keeps_failed_work);
     }
 }

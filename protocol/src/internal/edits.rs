@@ -281,18 +281,6 @@ impl Edit {
         event.get(1).filter(|it| OF_PAUSES.contains(it)).and_then(|_| Self::decode(event))
     }
 
-    /// Returns the first level that has this edit.
-    pub fn level(&self) -> Level {
-        match self {
-            Self::Sql { .. } | Self::Import { .. } | Self::Purge { .. } => LEVEL,
-            Self::Workflow { action: Action::Delete, .. }
-            | Self::Pause { .. }
-            | Self::Resume { .. } => super::EDITIONS_LEVEL,
-            Self::Workflow { .. } | Self::Timer { .. } => super::WORKFLOWS_LEVEL,
-            Self::Many { .. } | Self::PauseVersion { .. } => super::ORIGINS_LEVEL,
-        }
-    }
-
     /// Whether a full disk or quota refuses this event. An operator's SQL passes, because it may free the room.
     pub fn needs_room(event: &[u8]) -> bool {
         matches!(

@@ -8,6 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::io::Io;
+use crate::level::STOP_ALL_NODES;
 
 /// Longest wait for the hello of the peer.
 pub const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
@@ -120,6 +121,9 @@ impl HelloRefusal {
             return self.to_string();
         }
         let (lowest, highest) = theirs.versions;
+        if theirs.service == Service::Peer && highest < theirs.service.versions().0 {
+            return format!("{self}: the peer runs a release before 0.1.0. {STOP_ALL_NODES}");
+        }
         let older = if lowest > theirs.service.versions().1 { "this program" } else { "the peer" };
         format!("{self}: the peer speaks versions {lowest} to {highest}; upgrade {older}")
     }
@@ -376,7 +380,7 @@ mod tests {
         let (ours, (_, highest)) = (hello(7, 1), Service::Peer.versions());
         for (versions, expected) in [
             ((highest, highest + 1), Ok(highest)),
-            ((4, 4), Err("versions 4 to 4; upgrade the peer")),
+            ((4, 4), Err("before 0.1.0. Stop all nodes")),
             ((highest + 1, highest + 2), Err("upgrade this program")),
         ] {
             let other = Hello { versions, ..hello(7, 2) };

@@ -51,8 +51,6 @@ pub(crate) enum Barred {
     Monitor,
     #[error("this node reaches no leader, so it cannot know whether the client is revoked")]
     Unconfirmed,
-    #[error("{}", protocol::level::lacking(protocol::level::CALLERS, *.0).replace("this command", "a token with a name"))]
-    Level(protocol::level::Level),
 }
 
 impl Identity {

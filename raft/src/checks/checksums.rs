@@ -40,8 +40,6 @@ pub(crate) struct Checksums {
     took: u64,
     /// How long the last slow comparisons in a row have taken.
     slow: u64,
-    /// Whether the next comparison is the one in which tables check their indexes, too.
-    is_examination: bool,
     failures: u32,
     /// Whether the program has run since the newest comparison. Even a query may change its state.
     pub(crate) is_touched: bool,
@@ -68,11 +66,6 @@ impl Checksums {
         self.failures = 0;
     }
 
-    /// Tables get the checksums of their pages only after a comparison. Its time says nothing about later ones.
-    pub(crate) fn note_examination(&mut self) {
-        (self.is_urgent, self.is_examination) = (true, true);
-    }
-
     /// A state that is slow to load is slow to compare.
     pub(crate) fn note_restore(&mut self, took: u64) {
         if took >= SLOW_TICKS {
@@ -88,8 +81,7 @@ impl Checksums {
     pub(crate) fn answered(&mut self, index: Index, checksum: Worded<u64>, now: u64) {
         let Some(asked_at) = self.asked_at.take() else { return };
         self.took = now - asked_at;
-        let counts = !std::mem::take(&mut self.is_examination);
-        if self.took >= SLOW_TICKS && counts {
+        if self.took >= SLOW_TICKS {
             self.slow += self.took;
         } else if checksum.is_ok() {
             self.slow = 0;
@@ -225,13 +217,6 @@ mod tests {
         let pauses = [(); 6].map(|()| pause(checksums, 1, Err(String::new())).unwrap());
         assert_eq!(pauses, [200, 400, 800, 1600, 3200, 3200]);
         assert_eq!([1, 30].map(|took| pause(checksums, took, Ok(1))), [Some(100), Some(300)]);
-    }
-
-    #[test]
-    fn long_examination_of_tables_ends_no_comparisons() {
-        let checksums = &mut Checksums { interval: Some(100), ..Checksums::default() };
-        checksums.note_examination();
-        assert_eq!([600, 600].map(|took| pause(checksums, took, Ok(1))), [Some(6000), None]);
     }
 
     #[test]

@@ -3,8 +3,8 @@
 use protocol::compat::Capabilities;
 use protocol::machine::versions::Version;
 
-use crate::command::MARKS_LEVEL;
 use crate::consensus::{Index, LogId};
+use crate::old_levels;
 use crate::session::Sessions;
 
 /// The committed log, and how far the copy of this node has followed it.
@@ -55,7 +55,7 @@ impl View<'_> {
     pub(super) fn is_checked(&self, entry: Index) -> bool {
         self.copy.can.has_user_code()
             && !self.sessions.runs_once(entry)
-            && self.sessions.level_at(entry) >= MARKS_LEVEL
+            && old_levels::has_marks(self.sessions.level_at(entry))
             && !self.sessions.proofs().is_unproven(self.sessions.version_at(entry))
     }
 

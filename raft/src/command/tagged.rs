@@ -9,7 +9,7 @@ use std::fmt;
 use bytes::{BufMut, Bytes, BytesMut};
 use protocol::client::access::Change;
 use protocol::internal::lineage;
-use protocol::level::{self, Level};
+use protocol::level::{FLOOR, Level};
 use protocol::machine::versions::Version;
 use serde::{Deserialize, Serialize};
 
@@ -17,8 +17,6 @@ use super::{ResultMark, parts, put_head};
 use crate::consensus::NodeId;
 
 const KIND: u8 = 12;
-/// The log has checksums of results from this level on.
-pub(crate) const MARKS_LEVEL: Level = 4;
 
 /// The body is JSON: `{"name": {fields}}`. A field that is added later needs a default.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,15 +55,17 @@ impl Tagged {
         matches!(Self::decode(payload), Some(Self::ResultsBegin {}))
     }
 
-    /// The first level that has this entry.
+    /// The lowest level at which this entry is written.
     pub(crate) fn level(&self) -> Level {
         match self {
-            Self::Results(_) | Self::Unproven { .. } | Self::Void { .. } => MARKS_LEVEL,
-            Self::Access(change) => change.level(),
-            Self::Operation(_) => level::CALLERS,
-            Self::SqlResult { .. } => level::SOUND_TABLES,
-            Self::ResultsBegin {} => protocol::internal::RESULTS_LEVEL,
-            Self::Lineage(_) => lineage::LEVEL,
+            Self::Results(_)
+            | Self::Unproven { .. }
+            | Self::Void { .. }
+            | Self::Access(_)
+            | Self::Operation(_)
+            | Self::SqlResult { .. }
+            | Self::ResultsBegin {}
+            | Self::Lineage(_) => FLOOR,
         }
     }
 

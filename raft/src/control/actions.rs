@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::client::operator::Plea;
-use protocol::level::Level;
-use protocol::machine::agenda::{self, Event, Position, Review};
+use protocol::level::{FLOOR, Level};
+use protocol::machine::agenda::{Event, Position, Review};
 use protocol::machine::versions::Version;
 
 use super::checks::Confirmation;
@@ -72,18 +72,19 @@ impl From<Tagged> for OwnEntry {
 }
 
 impl OwnEntry {
-    /// The first level that has this entry.
+    /// The lowest level at which this entry is written.
     pub(super) fn level(&self) -> Level {
         match self {
             Self::RecordType(..)
             | Self::Level(_)
+            | Self::Switch(..)
             | Self::Quarantine(_)
             | Self::Compare(_)
-            | Self::SetTime { .. } => 0,
-            Self::Switch(..) => 1,
-            Self::Wake | Self::Outcome(..) => agenda::LEVEL,
-            Self::Pause(_) => protocol::level::PAUSES,
-            Self::Work(_) => protocol::machine::timers::LEVEL,
+            | Self::Wake
+            | Self::Pause(_)
+            | Self::Outcome(..)
+            | Self::Work(_)
+            | Self::SetTime { .. } => FLOOR,
             Self::Tagged(entry) => entry.level(),
         }
     }
@@ -96,6 +97,10 @@ impl OwnEntry {
             Self::Tagged(entry) => return entry.encode(),
             Self::RecordType(name, floor) => {
                 Command { sequence: floor.0, ..of(Kind::Machine, name.clone().into()) }
+            }
+            // A stamp would need a pause before it, or the time for which all nodes were stopped would end leases and sessions.
+            Self::Level(FLOOR) => {
+                Command { time_ms: 0, ..of(Kind::Level, Command::level_body(FLOOR)) }
             }
             Self::Level(level) => of(Kind::Level, Command::level_body(*level)),
             Self::Switch(version, from) => of(Kind::Switch, Command::switch_body(*version, *from)),

@@ -15,8 +15,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use protocol::level::Level;
-
 use crate::command::{Command, Kind};
 use crate::consensus::{Entry, Index, Membership, NodeId, Payload, Term};
 
@@ -69,10 +67,10 @@ pub(crate) struct Clock {
     ahead_since_ms: Option<u64>,
     /// The last stamp in the log, plus the time that has counted since. 0 if that entry is lost.
     counted_ms: u64,
+    /// Whether no entry has had a stamp yet. Then there is no lease or session that a pause could spare.
+    is_first: bool,
     /// The term of the last sign of a leader, and its steady time.
     led: Option<(Term, u64)>,
-    /// The highest level among the entries that this clock has seen, committed or not.
-    level: Level,
     /// The epoch of the cluster's time when all clocks last agreed.
     common_epoch: Option<i64>,
     /// The steady time at which the only voter will follow the jump of its clock.
@@ -107,8 +105,8 @@ impl Clock {
             set_backs: VecDeque::new(),
             ahead_since_ms: None,
             counted_ms: 0,
+            is_first: false,
             led: None,
-            level: 0,
             common_epoch: None,
             doubts_until_ms: None,
         }
@@ -216,16 +214,17 @@ impl Clock {
     /// Returns a function that takes the stamps of the next entries. It returns how far time has
     /// counted, if a pause must come before that entry.
     pub(crate) fn pauses(&self) -> impl FnMut(u64) -> Option<u64> + use<> {
-        let mut counted_ms = self.counted_ms;
+        let mut counted_ms = Some(self.counted_ms).filter(|_| !self.is_first);
         move |stamp_ms| {
-            let before_ms = counted_ms;
-            counted_ms = counted_ms.max(stamp_ms);
+            let before_ms = counted_ms.unwrap_or(stamp_ms);
+            counted_ms = Some(before_ms.max(stamp_ms));
             (stamp_ms > before_ms.saturating_add(MIN_PAUSE_MS)).then_some(before_ms)
         }
     }
 
-    pub(crate) fn level(&self) -> Level {
-        self.level
+    /// Says that the entries which this clock gets begin with the first one of the cluster.
+    pub(crate) fn note_whole_log(&mut self) {
+        self.is_first = true;
     }
 
     fn note_log_ahead(&mut self) {
@@ -304,15 +303,13 @@ impl Clock {
                 self.set_backs.push_back((entry.id.index, self.stamp));
                 self.set_backs.drain(..self.set_backs.len().saturating_sub(MAX_SET_BACKS));
             }
-            if payload.first() == Some(&(Kind::Level as u8)) {
-                self.level = self.level.max(Command::decode(payload).map_or(0, |it| it.level()));
-            }
             self.note_logged(Command::time_ms_of(payload));
         }
     }
 
     /// Takes the time of a snapshot, unless the log has a stamp and continues after the snapshot.
     pub(crate) fn follow_snapshot(&mut self, time_ms: u64, log_continues: bool) {
+        self.is_first &= time_ms == 0;
         // If the first command of the log sets the time back and is lost, this time holds again.
         if let Some((_, before @ (0, _))) = self.set_backs.front_mut() {
             *before = (time_ms, self.steady_ms);
@@ -326,6 +323,7 @@ impl Clock {
         self.note_stamp(time_ms);
         if time_ms != 0 {
             self.counted_ms = time_ms;
+            self.is_first = false;
             self.led.iter_mut().for_each(|(_, at_ms)| *at_ms = self.steady_ms);
         }
     }

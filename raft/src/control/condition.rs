@@ -38,6 +38,8 @@ pub struct Condition {
     /// On the leader: the members that hold back the next level, with the level that each reports.
     /// On all nodes: those on which an operator holds the level. They report level 0.
     pub level_waits_for: Vec<(String, Option<Level>)>,
+    /// A sentence for each peer whose release or hold keeps it below the floor.
+    pub excluded: Vec<String>,
     /// Why this node applies nothing until it is upgraded.
     pub halt: Option<String>,
     /// The versions of the program.

@@ -44,7 +44,7 @@ impl Fence {
             self.led_at_ms = Some(now_ms);
         }
 
-        // While an operator holds the level, the note cannot become an entry, but still stops the effects of this leader.
+        // The note stops the effects of this leader even before its entry is committed.
         self.note.take_if(|note| view.lineage().is_overruled(note));
         if let Some(note) = self.note.as_ref().filter(|_| !view.is_fenced()) {
             actions.propose.push(Tagged::Lineage(Change::Fence(note.clone())).into());

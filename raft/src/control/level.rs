@@ -2,37 +2,25 @@
 //!
 //! An operator can hold the level on a node. That node then offers no level, so no leader raises it.
 //!
-//! A new cluster begins at level 0, at which no result is checked. So the first command of a program
-//! waits for the level, unless a member says that it cannot rise. Tables wait for the level of their
-//! present rules, and so does the event at which their first migrations run.
+//! That holds above the [floor](super::floor). No node is asked about the floor itself.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use protocol::compat::Capabilities;
-use protocol::internal::AMOUNTS_LEVEL;
-use protocol::level::Level;
+use protocol::level::{FLOOR, Level};
 
 use super::actions::{Actions, OwnEntry};
 use super::view::View;
-use crate::command::MARKS_LEVEL;
 use crate::consensus::{Membership, NodeId};
 
 /// What a node that holds the level names as its highest one. Every release that greets knows level 1,
 /// so no other node says this. And a leader of a release without holds waits for such a node, too.
 pub(super) const HOLDS: Option<Level> = Some(0);
 
-/// The first command waits this long for a minority that names no level. Its program may never start.
-const PATIENCE_MS: u64 = 2_000;
-
 #[derive(Debug, Default)]
 pub(crate) struct Levels {
     /// Whether an operator holds the level on this node.
     pub(crate) holds: Arc<AtomicBool>,
-    /// Whether the cluster may still be so new that its first command must wait.
-    pub(crate) delays_commands: bool,
-    /// Since when this leader has an attached state machine.
-    attached_at_ms: Option<u64>,
 }
 
 /// The leader's view of the next level.
@@ -46,30 +34,21 @@ enum Raise {
 }
 
 impl Levels {
-    pub(super) fn run(&mut self, view: &View<'_>, actions: &mut Actions) {
-        self.delays_commands = self.delays_commands && self.is_rising(view);
-        let is_ready = view.is_in_charge() && view.copy.level.known.is_some();
-        self.attached_at_ms = self.attached_at_ms.or(Some(view.now_ms())).filter(|_| is_ready);
+    pub(super) fn run(&self, view: &View<'_>, actions: &mut Actions) {
         if let Some(Raise::Due(level)) = self.next(view) {
             actions.propose.push(OwnEntry::Level(level));
         }
     }
 
-    /// Whether a cluster without commands is on its way to the level that its program needs.
-    fn is_rising(&self, view: &View<'_>) -> bool {
-        let machine = view.copy.attached.unwrap_or(view.sessions.machine());
-        let known = view.peers().chain([view.status.id]).filter_map(|it| self.known(view, it));
-        let wanted = if view.copy.has_tables { AMOUNTS_LEVEL } else { MARKS_LEVEL };
-        let reachable = known.fold(wanted.min(view.copy.offered_level), Level::min);
-        !view.copy.has_commands
-            && reachable >= MARKS_LEVEL
-            && view.sessions.level() < reachable
-            && Capabilities::of_type(machine).has_user_code()
-    }
-
     /// Returns the highest level to which this node lets the cluster rise.
     pub(crate) fn offered(&self, view: &View<'_>) -> Option<Level> {
-        if self.holds.load(Ordering::Relaxed) { HOLDS } else { view.copy.level.known }
+        let holds = self.holds.load(Ordering::Relaxed);
+        let known = view.copy.level.known.map(|known| known.max(FLOOR));
+        if view.copy.logged_level < FLOOR {
+            // Anything lower would look like an earlier release, and the peers would exclude this node.
+            return known.filter(|_| !holds).or(Some(FLOOR));
+        }
+        if holds { HOLDS } else { known }
     }
 
     /// See [`Condition::level_waits_for`](super::Condition::level_waits_for).
@@ -92,12 +71,10 @@ impl Levels {
     }
 
     fn next(&self, view: &View<'_>) -> Option<Raise> {
-        let is_late = self.delays_commands
-            && self.attached_at_ms.is_some_and(|at_ms| view.now_ms() >= at_ms + PATIENCE_MS);
-        let (known, is_dead) =
-            (|node| self.known(view, node), |node| is_late || view.is_dead(node));
+        let known = |node| self.known(view, node);
+        let is_dead = |node| view.is_dead(node);
         let (level, membership) = (view.copy.level.cluster, &view.status.membership);
-        view.is_in_charge().then(|| raise(level, membership, known, is_dead))
+        (view.is_in_charge() && level >= FLOOR).then(|| raise(level, membership, known, is_dead))
     }
 }
 

@@ -24,6 +24,7 @@ mod divergence;
 mod effects;
 mod failed_work;
 mod fence;
+mod floor;
 mod health;
 mod level;
 mod own_copy;
@@ -44,6 +45,7 @@ pub(crate) use self::checks::{CheckedResults, Confirmation, Difference, Unmarked
 pub(crate) use self::clock::Clock;
 pub use self::condition::{Condition, Verdicts, role_name};
 pub(crate) use self::divergence::comparison;
+pub(crate) use self::floor::LoggedLevel;
 pub(crate) use self::own_copy::OwnCopy;
 pub use self::own_copy::{Findings, OwnFiles, Raised, Trial, Versions};
 pub use self::reports::Majority;
@@ -72,6 +74,7 @@ pub(crate) enum Turn {
 #[derive(Debug, Default)]
 pub(crate) struct Controllers {
     pub(crate) health: health::Health,
+    pub(crate) floor: floor::Floor,
     pub(crate) level: level::Levels,
     pub(crate) divergence: divergence::Divergence,
     pub(crate) results: results::Results,
@@ -91,10 +94,11 @@ impl Controllers {
         let is_fenced = self.fence.run(view, &mut actions);
         self.timers.is_stopped = is_fenced || view.copy.not_admitted.is_some();
         if turn == Turn::Effects {
-            self.run_timers(view, false, &mut actions);
+            self.timers.run(view, false, &mut actions);
             self.proposer.select(view, &mut actions.propose);
             return actions;
         }
+        floor::run(view, &mut actions);
         if is_housekeeping {
             self.health.run(view);
         }
@@ -104,14 +108,11 @@ impl Controllers {
             upgrade::run(view, &mut actions);
             quarantine::run(view, &mut actions);
             self.divergence.run(view, &mut actions);
-        } else if self.level.delays_commands && view.copy.has_tables && !view.is_refused() {
-            // The first command waits for all levels.
-            self.level.run(view, &mut actions);
         }
         self.results.run(view, &mut actions);
         self.quota.run(view);
         self.awaits_begin = begin::is_due(view);
-        self.run_timers(view, true, &mut actions);
+        self.timers.run(view, true, &mut actions);
         timers::set_time_back(view, &mut actions);
         self.tell_commit_index(view, &mut actions);
         self.proposer.select(view, &mut actions.propose);
@@ -119,12 +120,6 @@ impl Controllers {
             begin::run(view, &mut actions);
         }
         actions
-    }
-
-    fn run_timers(&mut self, view: &View<'_>, is_tick: bool, actions: &mut Actions) {
-        if !(self.awaits_begin || self.level.delays_commands && view.copy.has_tables) {
-            self.timers.run(view, is_tick, actions);
-        }
     }
 
     /// The core has given this place to an entry that [`Self::run`] has returned.
@@ -153,6 +148,7 @@ impl Controllers {
         Condition {
             level: view.copy.level,
             level_waits_for: self.level.waits_for(view),
+            excluded: self.floor.warnings(view),
             halt: view.copy.halt.clone(),
             program: upgrade::program_status(view),
             copies: self.divergence.verdicts(view),

@@ -26,12 +26,8 @@ pub(crate) struct OwnCopy<'a> {
     pub(crate) in_flight: Option<Index>,
     /// Whether this node still has the indexes of the cluster that it has loaded.
     pub(crate) is_loading: bool,
-    /// Whether the log has a committed command, or a snapshot that may have one.
-    pub(crate) has_commands: bool,
 
     pub(crate) level: LevelStatus,
-    /// The highest level that this `raft` knows.
-    pub(crate) offered_level: Level,
     /// The level in this node's log. A wrong one from a peer is not passed on.
     pub(crate) logged_level: Level,
     /// Why it gets nothing until an upgrade.
@@ -117,7 +113,7 @@ pub struct Versions {
     /// The version that a new one would replace: that of an entry that breaks the program, or the
     /// newest.
     pub current: Option<Version>,
-    /// The running version has applied its last entry. A snapshot lets the next one begin; for tables, a note does.
+    /// The running version has applied its last entry. A snapshot lets the next one begin.
     pub needs_snapshot: bool,
 }
 

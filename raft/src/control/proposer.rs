@@ -5,6 +5,8 @@
 
 use std::mem::discriminant;
 
+use protocol::level::FLOOR;
+
 use super::actions::OwnEntry;
 use super::own_copy::Raised;
 use super::view::View;
@@ -32,10 +34,11 @@ impl Proposer {
                     | OwnEntry::Tagged(Tagged::Results(_))
             );
             let mut earlier = self.open.iter().map(|(open, _)| open).chain(&*wanted);
-            // The clock follows the log itself, and does not wait for the state machine.
-            let is_time = matches!(entry, OwnEntry::SetTime { .. });
-            if (view.is_in_charge() || is_time && view.leads() && !view.is_refused())
-                && entry.level() <= view.sessions.level()
+            // The clock and the floor follow the log itself, and do not wait for the state machine.
+            let is_floor = entry == OwnEntry::Level(FLOOR);
+            let needs_only_log = is_floor || matches!(entry, OwnEntry::SetTime { .. });
+            if (view.is_in_charge() || needs_only_log && view.leads() && !view.is_refused())
+                && (is_floor || view.has_floor && entry.level() <= view.sessions.level().max(FLOOR))
                 && (ends_work || !view.is_draining && !view.is_handing_over)
                 && (is_outcome(&entry) || !earlier.any(|earlier| excludes(earlier, &entry)))
             {

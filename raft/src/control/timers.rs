@@ -13,7 +13,7 @@ use protocol::client::effects::{
     EffectsAnswer, EffectsRequest, EffectsStatus, MAX_SHOWN_EFFECTS, WaitingEffect,
 };
 use protocol::internal::queues::Queues;
-use protocol::machine::agenda::{Agenda, LEVEL, MAX_LISTED_EFFECTS, Position, Report, Review};
+use protocol::machine::agenda::{Agenda, MAX_LISTED_EFFECTS, Position, Report, Review};
 use tokio::sync::watch;
 
 use super::actions::{Actions, OwnEntry};
@@ -100,8 +100,6 @@ pub(crate) enum Declined {
     NoEffects,
     #[error("no effect {0:?} waits; `outrigger effects` lists them")]
     Unknown(String),
-    #[error("effects need level {LEVEL}: upgrade all nodes")]
-    Level,
     #[error(
         "effects are held: run `outrigger effects release ID` or `outrigger effects resume` first"
     )]
@@ -116,7 +114,7 @@ impl Timers {
     /// Between ticks, it only looks after the effects.
     pub(super) fn run(&mut self, view: &View<'_>, is_tick: bool, actions: &mut Actions) {
         let (copy, term) = (&view.copy, view.status.term);
-        let is_in_charge = view.is_in_charge() && !copy.is_loading;
+        let is_in_charge = view.is_in_charge() && view.may_run && !copy.is_loading;
         // The agenda ends with a switch to a version that has none.
         if !is_in_charge || self.term != term || !copy.has_agenda && self.asked.is_some() {
             let Self { finishing, failed_work, is_stopped, .. } = std::mem::take(self);
@@ -141,15 +139,11 @@ impl Timers {
         {
             self.note_agenda(*index, agenda.clone(), view.now_ms());
         }
-        if view.has_events() {
-            let ended = self.effects.ended().into_iter();
-            actions
-                .propose
-                .extend(ended.map(|(position, event)| OwnEntry::Outcome(position, event)));
-            actions.propose.extend((is_tick && self.is_wake_due(view)).then_some(OwnEntry::Wake));
-            let (time_ms, running_ms) = (view.clock.next_stamp_ms(), view.now_ms());
-            self.next_wake = Wake { index: Index(0), time_ms, running_ms };
-        }
+        let ended = self.effects.ended().into_iter();
+        actions.propose.extend(ended.map(|(position, event)| OwnEntry::Outcome(position, event)));
+        actions.propose.extend((is_tick && self.is_wake_due(view)).then_some(OwnEntry::Wake));
+        let time_ms = view.clock.next_stamp_ms();
+        self.next_wake = Wake { index: Index(0), time_ms, running_ms: view.now_ms() };
         if is_tick {
             self.failed_work.run(view, actions);
             self.may_have_ends = true;
@@ -295,8 +289,7 @@ impl Timers {
                 .is_some_and(|it| it.stops_effect(name) || it.resumed_at > view.copy.applied.0)
         };
         self.effects.restrain(view.sessions.holds_effects(), is_paused);
-        let may_act =
-            view.has_events() && !view.is_draining && self.finishing.is_empty() && !self.is_stopped;
+        let may_act = !view.is_draining && self.finishing.is_empty() && !self.is_stopped;
         self.round.take_if(|round| !may_act || steady_ms > round.began_steady_ms + ROUND_MS);
         if may_act && self.round.is_none() && !self.effects.due(view.now_ms()).is_empty() {
             self.round = Some(Round { id: None, began_steady_ms: steady_ms, is_confirmed: false });
@@ -331,11 +324,6 @@ impl Timers {
             let held = "effects are held, because this cluster began with --load. If the old \
                         cluster is stopped, and this is no copy for tests: outrigger effects resume";
             warnings.push(held.to_owned());
-        }
-        // A new cluster has the level in a moment, and its first migration waits like a timer.
-        let has_work = agenda.effects > 0 || agenda.wake_at_ms.is_some() && view.copy.has_commands;
-        if !view.has_events() && has_work {
-            warnings.push(format!("timers and effects wait for level {LEVEL}: upgrade all nodes"));
         }
         if self.restless_since_ms.is_some_and(|since_ms| now_ms >= since_ms + RESTLESS_MS) {
             let restless = "the program is woken without a pause: very many timers are due, each one sets \
@@ -385,14 +373,12 @@ impl Timers {
             }
         }
         match request {
-            EffectsRequest::List => {}
-            _ if !view.has_events() => return Err(Declined::Level),
             EffectsRequest::Retry(_) if status.is_held => return Err(Declined::Held),
             EffectsRequest::Retry(id) if are_paused(view, id.as_ref().and(effects.first())) => {
                 return Err(Declined::Paused);
             }
             EffectsRequest::Retry(_) => self.effects.retry(position, now_ms),
-            EffectsRequest::Drop(_) | EffectsRequest::Resume => {}
+            EffectsRequest::List | EffectsRequest::Drop(_) | EffectsRequest::Resume => {}
         }
         Ok(EffectsAnswer { status, effects })
     }
@@ -423,9 +409,8 @@ fn are_paused(view: &View<'_>, effect: Option<&WaitingEffect>) -> bool {
 
 /// Sets the time back, if the log is far ahead of the clocks.
 pub(super) fn set_time_back(view: &View<'_>, actions: &mut Actions) {
-    if let Some(to_ms) = view.clock.due_set_back_ms() {
+    if let Some(to_ms) = view.clock.due_set_back_ms().filter(|_| view.may_run) {
         let back_ms = view.clock.next_stamp_ms().saturating_sub(to_ms);
-        let back_ms = if view.has_events() { back_ms } else { 0 };
         actions.propose.push(OwnEntry::SetTime { to_ms, back_ms });
     }
 }

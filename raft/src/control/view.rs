@@ -3,7 +3,7 @@
 use protocol::compat::Capabilities;
 use protocol::internal::brakes::Brakes;
 use protocol::internal::lineage::Lineage;
-use protocol::machine::agenda;
+use protocol::level::Level;
 
 use super::clock::Clock;
 use super::own_copy::OwnCopy;
@@ -19,6 +19,7 @@ pub(super) const HOUR_MS: u64 = 3_600_000;
 const SILENT_MS: u64 = 1_500;
 
 /// The cluster, as this node knows it in one turn.
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct View<'a> {
     pub(crate) core: &'a Raft,
     pub(crate) status: Status,
@@ -32,6 +33,12 @@ pub(crate) struct View<'a> {
     /// Ticks since the start.
     pub(crate) ticks: u64,
     pub(crate) tick_ms: u64,
+    /// The highest level among the entries of the log, committed or not.
+    pub(crate) logged_level: Level,
+    /// Whether the log has raised the level to the floor.
+    pub(crate) has_floor: bool,
+    /// Whether commands and events may be written: the log has the floor, and no results are about to begin.
+    pub(crate) may_run: bool,
     pub(crate) is_draining: bool,
     /// Whether it prepares the transfer to a successor.
     pub(crate) is_handing_over: bool,
@@ -78,10 +85,6 @@ impl View<'_> {
     /// Whether a restore has replaced this cluster.
     pub(super) fn is_fenced(&self) -> bool {
         self.lineage().fence.is_some()
-    }
-
-    pub(super) fn has_events(&self) -> bool {
-        self.sessions.level() >= agenda::LEVEL
     }
 
     pub(super) fn answers(&self, peer: NodeId) -> bool {

@@ -3,6 +3,7 @@
 
 mod holder;
 mod item;
+pub mod level;
 mod log;
 pub(crate) mod read_only;
 mod report;

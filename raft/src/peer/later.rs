@@ -1,7 +1,6 @@
 //! The forwarded requests that are no variants of [`Forward`], in the bytes that a node of 0.1.22 sends.
 //!
-//! Each travels as a query that must not be forwarded: no release sends such a one. Only a cluster with
-//! [their level](protocol::level::CALLERS) uses them.
+//! Each travels as a query that must not be forwarded: no release sends such a one.
 
 use std::sync::Arc;
 

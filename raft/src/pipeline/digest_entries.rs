@@ -46,7 +46,7 @@ use crate::consensus::{
     Entry, Envelope, Event, Index, Input, LogId, MachineState, NodeId, Output, Proposal,
     ProposalError, ProposalId, Raft, RoleName, SnapshotMeta, Status, Token,
 };
-use crate::control::{self, Clock, Controllers, Reports};
+use crate::control::{self, Clock, Controllers, LoggedLevel, Reports};
 use crate::counters::Tickets;
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
@@ -92,8 +92,9 @@ pub struct DigestEntries {
     controllers: Controllers,
     reports: Reports,
     starts: Starts,
-    /// The clock has not seen the entries up to here.
-    unseen_until: Index,
+    logged_level: LoggedLevel,
+    /// Whether commands wait until the state machine has said if it has tables.
+    awaits_machine: bool,
     tick_ms: u64,
     autopilot: Autopilot,
     transfers: Transfers,
@@ -138,7 +139,8 @@ impl DigestEntries {
             controllers: Controllers::default(),
             reports: Reports::default(),
             starts: Starts::default(),
-            unseen_until: Index(last.index.0.saturating_sub(tail.len() as u64)),
+            logged_level: LoggedLevel::default(),
+            awaits_machine: false,
             tick_ms: 1,
             autopilot,
             transfers: Transfers::default(),
@@ -146,7 +148,11 @@ impl DigestEntries {
             plea: None,
             repairs: BTreeSet::new(),
         };
+        if tail.len() as u64 == last.index.0 {
+            stage.clock.note_whole_log();
+        }
         stage.clock.follow_log(None, tail);
+        stage.logged_level.follow(tail);
         stage
     }
 
@@ -438,6 +444,7 @@ impl DigestEntries {
         if let Some(persist) = output.persist {
             self.outbox.handed(persist.batch);
             self.clock.follow_log(persist.truncate_from, &persist.append);
+            self.logged_level.follow(&persist.append);
             actions.persist.push(persist);
         }
         if let Some(meta) = output.install {

@@ -16,7 +16,7 @@ pub(super) struct Levels {
     cluster: Level,
     /// The same without the peers.
     pub(super) own: Level,
-    pub(super) raft: Level,
+    raft: Level,
     has_attached: bool,
     /// `None` if the rules of the state machine do not depend on the level.
     machine: Option<Level>,

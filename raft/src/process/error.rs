@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use protocol::keys::KeyFileError;
+use protocol::level::{FLOOR, Level};
 use protocol::shortage;
 
 use crate::consensus::LogId;
@@ -90,6 +91,19 @@ pub enum RunError {
     StartedWithoutLoad {
         /// Data directory of the node.
         directory: PathBuf,
+    },
+    /// An operator holds a level at which this release writes nothing.
+    #[error(
+        "the node in {shown} holds level {level}, but this release needs level {FLOOR}. To stay at level {level}, install the old \
+         release again. To go on, make a backup, stop all nodes, run `outrigger level release --data {shown}` for each, and start \
+         them with this release",
+        shown = directory.display()
+    )]
+    HeldBelowFloor {
+        /// Data directory of the node.
+        directory: PathBuf,
+        /// The level of its data.
+        level: Level,
     },
     /// A snapshot turned out to be damaged while the process was running.
     #[error("{0}. The next start uses the previous snapshot")]
@@ -201,6 +215,7 @@ impl RunError {
             | Self::LoadItself
             | Self::NothingToLoad
             | Self::UnfinishedLoad { .. }
+            | Self::HeldBelowFloor { .. }
             | Self::StartedWithoutLoad { .. } => 2,
             Self::Listen(_) => 3,
             Self::Shortage(_) => shortage::EXIT_CODE,

@@ -33,6 +33,7 @@ use super::{RunError, RunMode, Spawner, StorageOptions, Stored, Tasks, level_hol
 use crate::api::handles::Handles;
 use crate::api::operator::stored_backups;
 use crate::consensus::{HardState, Index, LogId, Membership, NodeInfo, Restored};
+use crate::control::LoggedLevel;
 use crate::counters::Metrics;
 use crate::membership::identity::DataDir;
 use crate::membership::node::Node;
@@ -90,6 +91,7 @@ pub(super) struct Opened {
     listeners: Listeners,
     /// Set if the node must first apply the entries that `--load` has copied.
     pub(super) jump: Option<Jump>,
+    logged_level: LoggedLevel,
 }
 
 impl Opened {
@@ -110,7 +112,8 @@ impl Opened {
             load::check_finished(&data_dir)?;
         }
         let jump = jump::attempt(&config, &data_dir, &disk)?;
-        let stored = Stored::open(&disk, &StorageOptions::of(&config, &data_dir))?;
+        let mut stored = Stored::open(&disk, &StorageOptions::of(&config, &data_dir))?;
+        let logged_level = level_hold::check(&config.data_dir, &mut stored)?;
         if let Some(jump) = jump {
             stored.store.set_origin(jump.origin);
         }
@@ -137,7 +140,17 @@ impl Opened {
             start_over::order(&node)?;
             return Err(RunError::Refused(Proof::RunsTwice));
         }
-        Ok(Self { config, node, founding, remembered, files, stored, listeners, jump })
+        Ok(Self {
+            config,
+            node,
+            founding,
+            remembered,
+            files,
+            stored,
+            listeners,
+            jump,
+            logged_level,
+        })
     }
 
     /// Starts the tasks, and announces the ports.
@@ -151,7 +164,17 @@ impl Opened {
 
     /// Starts the tasks and connects them as in the diagram of the crate documentation.
     pub(super) fn start(self, mode: watch::Receiver<RunMode>) -> io::Result<Tasks> {
-        let Self { config, node, founding, remembered, files, stored, listeners, jump } = self;
+        let Self {
+            config,
+            node,
+            founding,
+            remembered,
+            files,
+            stored,
+            listeners,
+            jump,
+            logged_level,
+        } = self;
         let Stored { wal, restored, store, session_table } = stored;
         let has_empty_log = restored.last.index == Index(0);
         let metrics = first_metrics(&wal, &restored);
@@ -171,6 +194,7 @@ impl Opened {
             passed,
             is_doubted,
             holds_level,
+            logged_level,
             is_loading: jump.is_some(),
         };
         let stage = stages::build(&config, &node, memory, etcd_url(&config, listeners.ports));
@@ -222,7 +246,7 @@ impl Opened {
         let draining = launch.pipeline(stage, log, peers, pipeline, ending);
         launch.stop_and_leave(mode.clone(), stop);
         launch.snapshots(snapshotter, mode, drained);
-        launch.machine_link(machine, passed, has_empty_log);
+        launch.machine_link(machine, has_empty_log);
         launch.discovery(gossip_view, callers);
 
         launch.follow_keys();

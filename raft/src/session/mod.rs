@@ -37,8 +37,8 @@ pub use protocol::client::CommandId;
 use protocol::client::access::Access;
 use protocol::client::{Outcome, SubmitError};
 use protocol::compat::Capabilities;
-use protocol::internal::{EDITIONS_LEVEL, NOT_APPLIED};
-use protocol::level::{Level, PAUSES};
+use protocol::internal::NOT_APPLIED;
+use protocol::level::Level;
 use protocol::machine::versions::Version;
 use ring::digest;
 
@@ -49,8 +49,9 @@ pub use self::table::{SessionTable, SessionTableError, SessionTableHeader};
 
 use self::results::ResultSizes;
 use self::window::{Applied, EvictionOrder, HAD_COMMANDS, Session};
-use crate::command::{Command, Kind, MARKS_LEVEL, ResultPart, Tagged};
+use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::Index;
+use crate::old_levels;
 
 /// Maximum number of sessions. At this number, a new session evicts another one.
 pub const MAX_SESSIONS: usize = 10_000;
@@ -253,7 +254,7 @@ impl Sessions {
     pub(crate) fn has_marks_at(&self, entry: Index) -> bool {
         Capabilities::of_type(self.machine()).has_user_code()
             && !self.runs_once(entry)
-            && self.level_at(entry) >= MARKS_LEVEL
+            && old_levels::has_marks(self.level_at(entry))
             && !self.proofs().is_unproven(self.version_at(entry))
     }
 
@@ -263,7 +264,9 @@ impl Sessions {
 
     /// The entry `at` lets a program compute the results from entry `from` on again.
     fn void_marks(&mut self, from: Index, at: Index) {
-        if self.level() >= MARKS_LEVEL && Capabilities::of_type(self.machine()).has_user_code() {
+        if old_levels::has_marks(self.level())
+            && Capabilities::of_type(self.machine()).has_user_code()
+        {
             self.table.proofs.void(from, at);
         }
     }
@@ -323,7 +326,9 @@ impl Sessions {
     }
 
     fn judge(&mut self, index: Index, command: &Command) -> Verdict {
-        if let Some(until_ms) = command.counted_until_ms().filter(|_| self.level() >= PAUSES) {
+        let level = self.level();
+        if let Some(until_ms) = command.counted_until_ms().filter(|_| old_levels::has_pauses(level))
+        {
             let pause_ms = command.time_ms.saturating_sub(until_ms.max(self.table.time_ms));
             self.move_deadlines(|used_ms| used_ms.saturating_add(pause_ms));
         }
@@ -355,7 +360,7 @@ impl Sessions {
                 Verdict::LevelRaised
             }
             Kind::Switch if let Some(resolution) = &mut self.table.resolution => {
-                let has_brakes = self.table.raises.len() >= EDITIONS_LEVEL.into();
+                let has_brakes = old_levels::has_rollbacks(level);
                 let version = match self.table.switches.newest().filter(|_| has_brakes) {
                     Some(present) => resolution.note_versions(present.version, command),
                     None => command.switch().0,

@@ -240,7 +240,7 @@ impl SessionTable {
     /// Encodes the session table. This is slow for a large table: do not call it on an event loop.
     pub fn encode(&self) -> Vec<u8> {
         let mut buffer = Vec::new();
-        // The level decides, not this program: every member must be able to install the snapshot.
+        // Release 0.1.22 refuses a version whose last part is empty, and every member must be able to install the snapshot.
         let version = match (self.level(), self.switches.newest()) {
             _ if *self.lineage != Lineage::default() => VERSION,
             _ if self.resolution.is_some() => WITHOUT_LINEAGE,

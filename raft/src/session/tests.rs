@@ -2,6 +2,8 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use protocol::client::SESSION_WINDOW;
 
+use protocol::level::PAUSES;
+
 use super::*;
 
 const NO_TIME: u64 = 0;

@@ -1,7 +1,7 @@
 //! The leader wakes its state machine, and starts its effects.
 
 use protocol::client::effects::EffectsRequest;
-use protocol::level::{self, KNOWN, Level, PAUSES};
+use protocol::level;
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Agenda, Attempt, Event, MARK, Position, Report, Review, Summary};
 use raft::command::{Command, Kind};
@@ -88,15 +88,14 @@ impl Program {
 }
 
 impl Node {
-    fn with_agenda(id: NodeId, known: Level, mark: &str) -> Self {
-        let commits = commits().with_known_level(known);
-        let mut node = Self::new(id, Restored::default(), commits, Program::default());
+    fn with_agenda(id: NodeId, mark: &str) -> Self {
+        let mut node = Self::new(id, Restored::default(), commits(), Program::default());
         node.tell(attached(0, LogId::default(), "program", &(level::added_to("1") + mark)));
         node
     }
 
-    fn alone(known: Level, mark: &str) -> Self {
-        let mut node = Self::with_agenda(NodeId(1), known, mark);
+    fn alone(mark: &str) -> Self {
+        let mut node = Self::with_agenda(NodeId(1), mark);
         node.inbox.push(EntriesEvent::Bootstrap(membership(&[1], &[])));
         node.pass_ms(1_000);
         node
@@ -116,7 +115,7 @@ impl Node {
 #[test]
 fn one_event_comes_at_the_wanted_time_and_an_idle_leader_does_nothing() {
     for (wanted_ms, expected_ms) in [(5_005, 5_010), (0, 2_030)] {
-        let mut node = Node::alone(KNOWN, MARK);
+        let mut node = Node::alone(MARK);
         node.machine.wake_at_ms = Some(wanted_ms);
         node.submit(Kind::Apply, "x");
         node.machine.outcome = Some(Attempt::Gone);
@@ -131,7 +130,7 @@ fn one_event_comes_at_the_wanted_time_and_an_idle_leader_does_nothing() {
 #[test]
 fn timers_are_polled_only_where_the_answers_have_no_agenda() {
     for (tells, polls) in [(false, 21), (true, 0)] {
-        let mut node = Node::alone(KNOWN, MARK);
+        let mut node = Node::alone(MARK);
         let before = node.machine.reviews;
         (node.machine.tells, node.machine.wake_at_ms) = (tells, Some(5_005));
         for _ in 0..20 {
@@ -149,7 +148,7 @@ fn timers_are_polled_only_where_the_answers_have_no_agenda() {
 
 #[test]
 fn program_that_is_always_due_gets_at_most_an_event_a_tick_and_a_warning() {
-    let mut node = Node::alone(KNOWN, MARK);
+    let mut node = Node::alone(MARK);
     (node.machine.wake_at_ms, node.machine.is_restless) = (Some(0), true);
     node.submit(Kind::Apply, "x");
     node.pass_ms(11_000);
@@ -159,7 +158,7 @@ fn program_that_is_always_due_gets_at_most_an_event_a_tick_and_a_warning() {
 
 #[test]
 fn session_expires_in_an_idle_cluster_and_a_machine_without_an_agenda_gets_no_event() {
-    let mut node = Node::alone(KNOWN, "");
+    let mut node = Node::alone("");
     let _answer = node.submit(Kind::OpenSession, Command::ttl_body(500));
     node.pass_ms(510);
     let opened = node.stage.raft().last().index;
@@ -173,33 +172,20 @@ fn session_expires_in_an_idle_cluster_and_a_machine_without_an_agenda_gets_no_ev
 }
 
 #[test]
-fn nothing_is_written_or_started_below_level_2() {
-    let mut node = Node::alone(1, MARK);
-    node.machine.wake_at_ms = Some(0);
-    node.pass_ms(1_000);
-    assert_eq!(node.warnings(), "", "a new cluster of this release needs no upgrade");
+fn step_of_the_clock_is_written_before_the_next_command() {
+    let mut node = Node::alone(MARK);
+    node.machine.events.clear();
+    let before_ms = node.clock_ms;
+    node.clock_ms += 1_000_000;
     node.submit(Kind::Apply, "x");
-    node.pass_ms(1_000);
-    assert_eq!((node.machine.events.len(), node.machine.started.len()), (0, 0));
-    assert_contains!(node.warnings(), "wait for level 2");
-}
-
-#[test]
-fn step_of_the_clock_is_written_before_the_next_command_from_its_level_on() {
-    for level in [PAUSES - 1, PAUSES] {
-        let mut node = Node::alone(level, MARK);
-        let before_ms = node.clock_ms;
-        node.clock_ms += 1_000_000;
-        node.submit(Kind::Apply, "x");
-        node.pass_ms(100);
-        let pauses = node.machine.events.iter().filter_map(|(_, event)| event.counted_until_ms);
-        assert!(pauses.eq((level == PAUSES).then_some(before_ms + 10)), "{level}");
-    }
+    node.pass_ms(100);
+    let pauses = node.machine.events.iter().filter_map(|(_, event)| event.counted_until_ms);
+    assert!(pauses.eq([before_ms + 10]));
 }
 
 #[test]
 fn timers_move_with_a_time_that_is_set_back() {
-    let mut node = Node::alone(KNOWN, MARK);
+    let mut node = Node::alone(MARK);
     node.clock_ms += 1_000_000;
     node.machine.wake_at_ms = Some(0);
     node.submit(Kind::Apply, "x");
@@ -217,7 +203,7 @@ fn timers_move_with_a_time_that_is_set_back() {
 /// Found by review.
 #[test]
 fn listing_that_fails_once_is_repeated_on_an_idle_cluster() {
-    let mut node = Node::alone(KNOWN, MARK);
+    let mut node = Node::alone(MARK);
     node.machine.problem = Some("locked".to_owned());
     node.submit(Kind::Apply, "x");
     node.pass_ms(1_100);
@@ -227,7 +213,7 @@ fn listing_that_fails_once_is_repeated_on_an_idle_cluster() {
 /// Found by review.
 #[test]
 fn version_without_an_agenda_shows_no_effects_and_can_be_resumed() {
-    let mut node = Node::alone(KNOWN, MARK);
+    let mut node = Node::alone(MARK);
     node.submit(Kind::Apply, "x");
     node.pass_ms(100);
     node.attach_again("");
@@ -238,7 +224,7 @@ fn version_without_an_agenda_shows_no_effects_and_can_be_resumed() {
 /// Found by trying it as a new user would.
 #[test]
 fn corrected_program_need_not_wait_for_the_end_of_a_pause() {
-    let mut node = Node::alone(KNOWN, MARK);
+    let mut node = Node::alone(MARK);
     node.machine.outcome = Some(Attempt::Failed(String::new()));
     node.submit(Kind::Apply, "x");
     node.pass_ms(100);
@@ -248,7 +234,7 @@ fn corrected_program_need_not_wait_for_the_end_of_a_pause() {
 
 #[test]
 fn failures_cost_no_entry_and_all_copies_get_one_outcome() {
-    let mut nodes = three(|id| Node::with_agenda(id, KNOWN, MARK), 100);
+    let mut nodes = three(|id| Node::with_agenda(id, MARK), 100);
     nodes[0].machine.outcome = Some(Attempt::Failed("no route".to_owned()));
     nodes[0].submit(Kind::Apply, "x");
     run(&mut nodes, 200);
@@ -279,7 +265,7 @@ fn failures_cost_no_entry_and_all_copies_get_one_outcome() {
 
 #[test]
 fn leader_that_is_cut_off_starts_nothing_and_its_successor_does() {
-    let mut nodes = three(|id| Node::with_agenda(id, KNOWN, MARK), 100);
+    let mut nodes = three(|id| Node::with_agenda(id, MARK), 100);
     nodes[0].machine.outcome = Some(Attempt::Failed(String::new()));
     nodes[0].submit(Kind::Apply, "x");
     run(&mut nodes, 20);

@@ -40,7 +40,7 @@ impl Machine for Counter {
         let starts = self.count.is_none() && self.ticks.is_multiple_of(20) && !self.is_discarded;
         starts.then(|| {
             self.count = Some(0);
-            attached(0, self.stored.unwrap_or_default(), "program", "")
+            attached(0, self.stored.unwrap_or_default(), "program", &protocol::level::added_to("1"))
         })
     }
 

@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::commits::entry;
-use super::fixture::{attached, tell};
+use super::fixture::{attached, commits_at_floor, tell};
 use crate::support::membership;
 use crate::support::victim::agree_up_to;
 
@@ -34,7 +34,7 @@ const NODE: NodeId = NodeId(1);
 
 pub(crate) fn stage(log_cache_bytes: usize) -> DigestEntries {
     let config = Config { log_cache_bytes, ..Config::new(NODE, 1) };
-    stage_of(Raft::new(config, Restored::default()), DigestCommits::new(Index(1), None))
+    stage_of(Raft::new(config, Restored::default()), commits_at_floor())
 }
 
 pub(crate) fn stage_of(raft: Raft, commits: DigestCommits) -> DigestEntries {
@@ -48,7 +48,8 @@ pub(crate) fn stage_of(raft: Raft, commits: DigestCommits) -> DigestEntries {
         settle_ticks: 30,
         silent_ticks: 30,
     };
-    DigestEntries::new(raft, &[], commits, Autopilot::new(policy))
+    let tail = raft.cached_entries(Index(1), raft.last().index, usize::MAX);
+    DigestEntries::new(raft, &tail, commits, Autopilot::new(policy))
 }
 
 /// The event after the log has synced the writes of the newest actions, if they have any.
@@ -155,7 +156,7 @@ pub(crate) fn taken(stage: &mut DigestEntries) -> Vec<u64> {
 
 /// Connects a state machine, and runs the second stage.
 pub(crate) fn attach(stage: &mut DigestEntries, applied: LogId) -> EntriesActions {
-    tell(stage, Some(attached(1, applied, "kv", ""))).0
+    tell(stage, Some(attached(1, applied, "kv", &protocol::level::store_version()))).0
 }
 
 /// Answers the oldest batch, which has one entry.
@@ -328,7 +329,8 @@ fn machine_with_foreign_log_is_refused() {
     let beyond = LogId::new(last.term, last.index.next());
     let other_term = LogId::new(Term(last.term.0 + 1), last.index);
     for applied in [beyond, other_term] {
-        let (_, tasks) = tell(&mut stage, Some(attached(1, applied, "kv", "")));
+        let (_, tasks) =
+            tell(&mut stage, Some(attached(1, applied, "kv", &protocol::level::store_version())));
         let [MachineTask::Refuse(reason)] = &tasks[..] else { panic!("{applied}") };
         assert_contains!(reason, "fed from another log");
     }

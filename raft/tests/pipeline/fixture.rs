@@ -7,9 +7,11 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use protocol::internal::orders::{Answer, Order};
-use raft::command::Kind;
+use protocol::level::FLOOR;
+use raft::command::{Command, Kind};
 use raft::consensus::{
-    Config, Envelope, Index, LogId, MachineState, Membership, Message, NodeId, Raft, Restored,
+    Config, Entry, Envelope, HardState, Index, LogId, MachineState, Membership, Message, NodeId,
+    Payload, Raft, Restored, Term,
 };
 use raft::pipeline::digest_commits::{
     DigestCommits, LinkCall, LinkEvent, MachineEvent, MachineTask,
@@ -18,6 +20,7 @@ use raft::pipeline::digest_entries::{
     Condition, DigestEntries, EntriesActions, EntriesEvent, ExtraEvent, Greeting, Heard, Turn,
 };
 use raft::pipeline::{Reply, SubmitOutcome};
+use raft::session::Sessions;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -70,6 +73,29 @@ pub(crate) struct Node<M> {
 /// Returns the second stage of a node without a snapshot.
 pub(crate) fn commits() -> DigestCommits {
     DigestCommits::new(Index(1), None)
+}
+
+/// The same in a cluster that needs no raise, so that a test finds only its own entries.
+pub(crate) fn commits_at_floor() -> DigestCommits {
+    let mut sessions = Sessions::default();
+    let raise = Command::decode(&payload(Kind::Level, Command::level_body(FLOOR))).unwrap();
+    sessions.fold(Index(0), &raise);
+    DigestCommits::new(Index(1), Some(sessions.session_table()))
+}
+
+pub(crate) fn payload(kind: Kind, body: impl Into<Bytes>) -> Bytes {
+    Command { kind, time_ms: 1_000, session: 0, sequence: 0, acked_below: 0, body: body.into() }
+        .encode()
+}
+
+/// Returns a log of an earlier release. The entry with the members is the first, and these follow it.
+pub(crate) fn old_log(voters: &[u64], payloads: &[Bytes]) -> Restored {
+    let members = Payload::Membership(Box::new(membership(voters, &[])));
+    let payloads = std::iter::once(members).chain(payloads.iter().cloned().map(Payload::Command));
+    let entry = |(index, payload)| Entry { id: LogId::new(Term(1), Index(index)), payload };
+    let entries = (1..).zip(payloads).map(entry).collect();
+    let hard_state = HardState { term: Term(1), vote: None };
+    LogContent { hard_state, entries, ..LogContent::default() }.restored(usize::MAX)
 }
 
 impl<M: Machine> Node<M> {

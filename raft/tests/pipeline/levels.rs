@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
-use protocol::level::{KNOWN, Level, LevelStatus};
+use protocol::level::{FLOOR, KNOWN, Level, LevelStatus};
 use protocol::machine::CommandResult;
 use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, NodeId, Payload, Restored, Term};
@@ -85,7 +85,7 @@ fn level_rises_once_when_the_last_program_is_upgraded() {
         assert_eq!((levels(&mut nodes), nodes[0].condition().level_warning()), ([NEXT; 3], None));
         nodes.iter_mut().for_each(Node::upgrade);
         run(&mut nodes, 300);
-        let entries = Index(4 + u64::from(NEXT));
+        let entries = Index(5 + u64::from(NEXT - FLOOR));
         assert_eq!(
             nodes[0].machine.applied.index, entries,
             "the membership, two no-ops, the type, the raises"
@@ -124,55 +124,6 @@ fn node_that_missed_the_raise_stops_hands_over_and_continues_after_its_upgrade()
     }
 }
 
-/// Found with `kill -9` right after the first command: it had no mark, so a replay changed its answer.
-#[test]
-fn first_command_of_a_program_waits_for_the_level_that_checks_results() {
-    // The level that the third program knows, if it starts; the level of the first command.
-    for (third, expected) in [(Some(KNOWN), 4), (None, 4), (Some(3), 0)] {
-        let new = |id| {
-            let mut node = Node::new(id, Restored::default(), commits(), Store::default());
-            node.stage = node.stage.with_first_command_delayed(true);
-            let level = if id == NodeId(3) { third } else { Some(KNOWN) };
-            let program =
-                |level| attached(0, LogId::default(), "program", &format!("1+level.{level}"));
-            node.answers.extend(level.map(program).map(Into::into));
-            node
-        };
-        let mut nodes = three(new, 0);
-        let is_taken = |_: &_| {
-            let mut answer = nodes[0].submit(Kind::Apply, "x");
-            run(&mut nodes, 1);
-            !matches!(answer.try_recv(), Ok(Err(_)))
-        };
-        assert!((0..400).find(is_taken).is_some(), "{third:?}");
-        let level = nodes[0].stage.commits().status().level;
-        assert!(level >= expected && level <= third.unwrap_or(KNOWN), "{third:?}: {level}");
-    }
-}
-
-/// Found by CI: a snapshot let the first migration run before the level that its SQL needs, and the cluster never worked.
-#[test]
-fn snapshot_of_a_new_cluster_does_not_end_the_wait_for_the_level() {
-    let new = |id| {
-        let mut node = Node::new(id, Restored::default(), commits(), Store::default());
-        node.stage = node.stage.with_first_command_delayed(true);
-        // The level waits for the third program for two seconds.
-        let program = attached(0, LogId::default(), "program", &format!("1+level.{KNOWN}"));
-        node.answers.extend((id != NodeId(3)).then_some(program.into()));
-        node
-    };
-    let mut nodes = three(new, 50);
-    let meta = nodes[0].stage.raft().describe(nodes[0].machine.applied.index).unwrap();
-    nodes[0].inbox.push(EntriesEvent::SnapshotTaken { meta, oldest: Index(0) });
-    nodes[0].inbox.push(EntriesEvent::CompactionIndex(Index(0)));
-    run(&mut nodes, 20);
-    assert!(nodes[0].stage.raft().snapshot().is_some());
-    let mut answer = nodes[0].submit(Kind::Apply, "x");
-    run(&mut nodes, 5);
-    assert_eq!(nodes[0].stage.commits().status().level, 0);
-    assert!(matches!(answer.try_recv(), Ok(Err(_))));
-}
-
 /// Found by review.
 #[test]
 fn level_from_a_wrong_greeting_is_not_passed_on() {
@@ -198,17 +149,6 @@ fn nothing_is_applied_after_an_unknown_level_or_an_unreadable_entry() {
         world.attach(1);
         assert!(world.stage.status().machine.contains(cause), "{cause}");
         assert_eq!((world.applied_indexes(), world.stage.attaching()), (vec![1], None));
-    }
-}
-
-/// Its program would get no events, and so differ from the others.
-#[test]
-fn program_behind_a_state_machine_of_an_earlier_release_gets_no_entry_at_level_2() {
-    for (version, is_refused) in [("0.1.0", true), ("0.1.0+level.2", false)] {
-        let mut world = World::new();
-        world.feed(&[entry_of(1, Kind::Level, (0, 0), Command::level_body(2))]);
-        world.machine(attached(0, LogId::default(), "program", version));
-        assert_eq!(world.stage.status().machine.contains("knows only level 1"), is_refused);
     }
 }
 

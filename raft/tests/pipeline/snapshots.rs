@@ -384,7 +384,10 @@ fn only_machine_below_log_base_gets_snapshot() {
     let mut follower = follower();
     entries::settle(&mut follower, vec![received(4)]);
     for applied in [0, 3] {
-        let (_, tasks) = tell(&mut follower, Some(attached(1, id(applied), "kv", "")));
+        let (_, tasks) = tell(
+            &mut follower,
+            Some(attached(1, id(applied), "kv", &protocol::level::store_version())),
+        );
         assert_eq!(tasks, [MachineTask::Restore(meta(4))]);
     }
     entries::attach(&mut follower, id(4));

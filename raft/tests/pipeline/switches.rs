@@ -3,20 +3,18 @@
 use protocol::level::{KNOWN, SOUND_TABLES};
 use protocol::machine::versions::{Offer, Report, Version};
 use raft::command::{Command, Kind};
-use raft::consensus::{Entry, Index, LogId, MachineState, NodeId, Restored};
+use raft::consensus::{Entry, Index, LogId, MachineState, NodeId, Term};
 use raft::pipeline::digest_commits::{MachineEvent, Passed};
-use raft::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
+use raft::pipeline::digest_entries::EntriesEvent;
 use raft::pipeline::machine_link::versions::{OwnFiles, Trial};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
-use tokio::sync::oneshot;
 
 use super::commits::{World, command, entry_of, id};
-use super::fixture::{Node, attached, commits, run};
+use super::fixture::{Node, attached, commits, old_log, payload, run};
 use super::levels::{NEXT, cluster};
 use super::tables::Tables;
 use crate::recorded::sentence;
-use crate::support::membership;
 
 fn switch(index: u64, version: u64, from: Option<u64>) -> Entry {
     let body = Command::switch_body(Version(version), from.map(Index));
@@ -153,45 +151,33 @@ impl Node<Tables> {
         self.pass_ms(2_000);
         self.stage.commits().status().versions.needed.map(|it| it.0)
     }
-
-    fn pass_switch(&mut self) -> Passed {
-        let (reply, mut answer) = oneshot::channel();
-        self.stage.handle_extra(ExtraEvent::AskSwitch(reply));
-        let passed = answer.try_recv().unwrap().unwrap();
-        self.stage.handle_extra(ExtraEvent::SwitchNoted(passed));
-        passed
-    }
 }
 
-/// At this level, each copy runs each command, and so needs the version of its time.
+/// At level 8, each copy runs each command, and so needs the version of its time.
 #[test]
-fn tables_pass_a_switch_without_a_snapshot_and_again_if_they_are_lost() {
-    let commits = || commits().with_known_level(SOUND_TABLES);
-    let mut node = Node::new(NodeId(1), Restored::default(), commits(), Tables::default());
-    node.inbox.push(EntriesEvent::Bootstrap(membership(&[1], &[])));
-    node.start(1);
-    node.submit(Kind::Switch, Command::switch_body(Version(1), Some(Index(1))));
-    node.submit(Kind::Switch, Command::switch_body(Version(2), None));
-    node.submit(Kind::Apply, "new");
-    node.pass_ms(100);
-    let passed = node.pass_switch();
-    assert_eq!(node.start(2), Some(2));
-    assert!(node.machine.applied.index > passed.entry);
-
+fn note_of_an_earlier_release_keeps_tables_that_have_passed_a_switch() {
+    let log = [
+        payload(Kind::Level, Command::level_body(SOUND_TABLES)),
+        payload(Kind::Switch, Command::switch_body(Version(1), Some(Index(1)))),
+        payload(Kind::Switch, Command::switch_body(Version(2), None)),
+        payload(Kind::Apply, "new"),
+    ];
+    let passed = Passed { entry: Index(4), version: Version(2) };
     for is_lost in [false, true] {
-        let ((id, log), mut tables) = (node.stored(), std::mem::take(&mut node.machine));
-        tables.applied = if is_lost { LogId::default() } else { tables.applied };
-        node = Node::new(id, log, commits().with_passed(Some(passed)), tables);
+        let mut tables = Tables::default();
+        tables.applied = if is_lost { LogId::default() } else { LogId::new(Term(1), Index(5)) };
+        let commits = commits().with_passed(Some(passed));
+        let mut node = Node::new(NodeId(1), old_log(&[1], &log), commits, tables);
         assert_eq!(node.stage.commits().status().versions.needed, Some(Version(2)));
+
         if is_lost {
             assert_eq!([node.start(2), node.start(1)], [Some(1); 2]);
-            assert_eq!(node.pass_switch(), passed);
+            assert_eq!(node.machine.got, [1, 2, 3, 4].map(|entry| (entry, 1)));
+            assert!(node.stage.commits().status().versions.needs_snapshot);
+        } else {
+            assert_eq!(node.start(2), Some(2));
+            assert_eq!(node.machine.applied.index, node.stage.raft().last().index);
         }
-        assert_eq!(node.start(2), Some(2));
-        assert_eq!(node.machine.applied.index, node.stage.raft().last().index);
-    }
-    for (entry, version) in node.machine.got {
-        assert_eq!(version, if entry <= passed.entry.0 { 1 } else { 2 }, "entry {entry}");
     }
 }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use protocol::client::Outcome;
 use protocol::internal::orders::{Answer, Batch, Cause, Order, Ran, Repeated, Run, Setback};
-use protocol::level::KNOWN;
+use protocol::level::{KNOWN, Level};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryBlob;
 use raft::command::Kind;
@@ -26,6 +26,8 @@ pub(crate) struct Tables {
     pub(crate) got: Vec<(u64, u64)>,
     /// The commands for which the program was called.
     pub(crate) runs: Vec<Bytes>,
+    /// The level that each order to run has named.
+    pub(crate) levels: Vec<Level>,
     /// The writes that were committed.
     rows: Vec<Bytes>,
     /// Whether the program dies in each run.
@@ -43,7 +45,9 @@ impl Tables {
     fn run(&mut self, batch: Batch) -> Ran {
         assert_eq!(batch.first_index, self.applied.index.0 + 1);
         let mut ran = Ran { last_index: self.applied.index.0, ..Ran::default() };
-        let entries = EntryBlob::from_bytes(batch.entries).decode().unwrap();
+        let blob = EntryBlob::from_bytes(batch.entries);
+        self.levels.push(blob.level());
+        let entries = blob.decode().unwrap();
         for (index, entry) in (batch.first_index..).zip(entries) {
             if batch.given_up.iter().any(|it| it.entry == index) {
                 ran.runs.push(Run::new(

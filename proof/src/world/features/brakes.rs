@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use protocol::internal::EDITIONS_LEVEL;
 use protocol::internal::brakes::Brakes as Known;
 use protocol::internal::edits::Edit;
 use protocol::machine::agenda::{Position, Review};
@@ -59,9 +58,7 @@ impl World {
         self.rest_after_rollback();
         let Some(slot) = self.leader() else { return };
         let Some(raft) = &mut self.slots[slot].raft else { return };
-        if raft.entries.commits().status().level < EDITIONS_LEVEL
-            || self.invariants.committed.results.resolved.is_none()
-        {
+        if self.invariants.committed.results.resolved.is_none() {
             return;
         }
         let (reply, mut answer) = oneshot::channel();

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use protocol::internal::lineage::{Change, LEVEL, Succession};
+use protocol::internal::lineage::{Change, Succession};
 use protocol::machine::agenda::Review;
 use raft::consensus::Term;
 use raft::pipeline::digest_entries::{ExtraEvent, Signed};
@@ -38,9 +38,7 @@ struct Standing {
 impl World {
     pub(super) fn exercise_fence(&mut self) {
         let Some(slot) = self.leader() else { return };
-        let level =
-            self.slots[slot].raft.as_ref().map(|raft| raft.entries.commits().status().level);
-        if level >= Some(LEVEL) && self.features.fence.note.is_none() && self.is_fault_due(2) {
+        if self.features.fence.note.is_none() && self.is_fault_due(2) {
             let fence = &mut self.features.fence;
             fence.restores += 1;
             let id = fence.restores.to_string();

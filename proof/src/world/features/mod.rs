@@ -9,7 +9,7 @@
 //! | `leases` | the keys of a lease end at the first event after its deadline, by the times in the log |
 //! | `recent_reads` | no answer is older than its node says |
 //! | `packages` | a copy with other rules is stopped and restored, and no answer changes |
-//! | `tables` | all copies have the same rows; a refused command leaves none; a timer fires once |
+//! | `tables` | after an old log, too, all copies have the same rows; a refused command leaves none; a timer fires once |
 //! | `once` | each run gives another result, but clients, rows and effects show only the one that the log has |
 //! | `imports` | in a third of those clusters: the rows of an import become visible once, and together |
 //! | `brakes` | nothing runs while it is paused, and all work ends afterwards; a version that was rolled back stays away |
@@ -40,6 +40,7 @@ use super::World;
 use super::callers::Origin;
 use super::event::{Call, Event};
 use super::machine::Script;
+use super::old_tail;
 use super::queue::MS;
 use super::random::{Rng, stream};
 
@@ -58,9 +59,9 @@ pub enum Feature {
     RecentReads,
     /// A package of the program changes, but its version does not.
     Packages,
-    /// The program has tables and migrations. No seed draws this, because it is slow.
+    /// Like `once`, and the cluster begins with the log of an earlier release. No seed draws this, because it is slow.
     Tables,
-    /// Only the leader runs the program with tables, and each run gives another result. No seed draws this either.
+    /// The program has tables and migrations. Only the leader runs it, and each run gives another result. No seed draws this either.
     Once,
     /// Like `once`, and an operator pauses functions and rolls versions back. No seed draws this either.
     Brakes,
@@ -88,7 +89,7 @@ impl Feature {
             Self::Leases => leases::COUNTERS,
             Self::RecentReads => recent_reads::COUNTERS,
             Self::Packages => packages::COUNTERS,
-            Self::Tables => tables::COUNTERS,
+            Self::Tables => &[old_tail::RUN_BY_EACH, old_tail::WITHOUT_RESULTS],
             Self::Once => once::COUNTERS,
             Self::Brakes => brakes::COUNTERS,
             Self::Fence => fence::COUNTERS,

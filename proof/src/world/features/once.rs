@@ -1,14 +1,11 @@
 //! A command runs once. Each run of [the program](super::super::machine) draws its *luck*, and puts that into its result,
 //! into a row, and into its effect. Only the luck of the result that counts may show anywhere.
-//!
-//! Half of the clusters begin as an earlier release, and get the level under load.
 
 use std::collections::BTreeMap;
 
 use bytes::Buf as _;
 use protocol::client::Outcome;
 use protocol::internal::orders::{Answer, Order, Ran};
-use protocol::level::{KNOWN, SOUND_TABLES};
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::Review;
 use protocol::machine::entries::EntryBlob;
@@ -25,7 +22,6 @@ use super::super::queue::{SECOND, Time};
 use super::Feature;
 use super::imports::{IMPORTED, REPEATED};
 
-const BEGUN: &str = "clusters in which results have begun under load";
 const VOID: &str = "results that do not count";
 const LONG: &str = "results in several parts";
 const SETBACKS: &str = "runs that have ended without a result";
@@ -38,7 +34,6 @@ const MAILS: &str = "effects of runs that count";
 const DONE: &str = "workflows that are done";
 const CANCELLED: &str = "workflows that were cancelled";
 pub(super) const COUNTERS: &[&str] = &[
-    BEGUN,
     VOID,
     LONG,
     SETBACKS,
@@ -55,10 +50,6 @@ pub(super) const COUNTERS: &[&str] = &[
 ];
 
 pub struct Once {
-    /// From this time on, a state machine that attaches knows the level.
-    upgrade_at: Time,
-    /// How many machines were restarted for that.
-    upgraded: usize,
     /// The slot that was last given writes which it cannot repeat, and when.
     spoiled: Option<(usize, Time)>,
     /// The last entry that any copy has applied.
@@ -70,9 +61,8 @@ pub struct Once {
 
 impl Once {
     pub(super) fn new(seed: u64) -> Self {
-        let upgrade_at = if seed.is_multiple_of(2) { 0 } else { (5 + seed % 10) * SECOND };
         let (has_imports, early) = (seed % 3 == 2, BTreeMap::new());
-        Self { upgrade_at, upgraded: 0, spoiled: None, applied: 0, has_imports, early }
+        Self { spoiled: None, applied: 0, has_imports, early }
     }
 }
 
@@ -82,20 +72,7 @@ fn take_luck(result: &mut bytes::Bytes) -> u64 {
 }
 
 impl World {
-    /// Returns the version that an attaching state machine announces.
-    pub fn announced(&self, version: String) -> String {
-        if self.plan.has(Feature::Once) && self.now >= self.features.once.upgrade_at {
-            return version;
-        }
-        version.replace(&format!("+level.{KNOWN}"), &format!("+level.{SOUND_TABLES}"))
-    }
-
     pub(super) fn exercise_once(&mut self) {
-        let Once { upgrade_at, upgraded, .. } = self.features.once;
-        if upgrade_at > 0 && self.now >= upgrade_at && upgraded < self.slots.len() {
-            self.features.once.upgraded += 1;
-            self.kill_machine(upgraded);
-        }
         if self.features.once.has_imports {
             self.exercise_imports();
         }
@@ -320,11 +297,7 @@ impl World {
             (None, rows.len()),
             "the rows are of other runs"
         );
-        let seen = [
-            (VOID, results.void),
-            (LONG, results.long),
-            (BEGUN, self.features.once.upgraded as u64),
-        ];
+        let seen = [(VOID, results.void), (LONG, results.long)];
         for (what, _) in seen.into_iter().filter(|(_, count)| *count > 0) {
             self.coverage.count(what);
         }
@@ -334,7 +307,7 @@ impl World {
     pub fn check_mails_end(&mut self) {
         let counts =
             |world: &Self| world.slots[world.leader()?].machine.as_ref()?.workflow_counts();
-        // A cluster in which nothing has run since its last level has no such table.
+        // A cluster in which nothing has run has no such table.
         if counts(self).is_some() {
             self.require("end of all workflows", 30 * SECOND, |world| {
                 counts(world).is_some_and(|[wrong, ..]| wrong == 0)

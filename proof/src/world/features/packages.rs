@@ -4,6 +4,7 @@
 //! If no healthy copy is left, the operator tries the old and the new package in turn. After the
 //! faults, all machines get the old one. `invariants::answers_stay` has the checks.
 
+use protocol::level::FLOOR;
 use raft::consensus::MachineState;
 use raft::pipeline::digest_entries::ExtraEvent;
 use rand::RngExt;
@@ -58,7 +59,7 @@ impl World {
     fn fault_package(&mut self) {
         // The results of a lower level have no marks.
         let leader = self.leader().and_then(|slot| self.slots[slot].raft.as_ref());
-        if leader.is_none_or(|raft| raft.entries.commits().status().level < self.plan.level()) {
+        if leader.is_none_or(|raft| raft.entries.commits().status().level < FLOOR) {
             return;
         }
         let (after, rng) = (self.invariants.committed.last().0, &mut self.features.rng);

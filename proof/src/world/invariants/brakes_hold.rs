@@ -5,13 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use protocol::internal::EDITIONS_LEVEL;
 use protocol::internal::brakes::{PAUSED, subject};
 use protocol::internal::edits::Edit;
 use protocol::internal::orders::Run;
 use protocol::machine::CommandResult;
 use protocol::machine::versions::Version;
-use raft::command::{Command, Kind};
+use raft::command::Command;
 use raft::consensus::{Index, LogId, Term};
 
 use super::super::machine::Called;
@@ -23,8 +22,6 @@ pub type Subject = Option<String>;
 #[derive(Debug, Default)]
 pub struct Brakes {
     pub pauses: BTreeMap<Subject, Pause>,
-    /// The entry that has raised the level. Earlier entries run by the old rules, so no pause stops them.
-    begun_at: Index,
     /// The last entry that has ended a pause of the clients' command.
     resumed_at: Index,
     /// The versions that were rolled back, and whether the operator has since asked for them again.
@@ -53,12 +50,6 @@ fn key(run: &Run) -> (u64, u64, u64) {
 impl Brakes {
     /// Follows a committed entry.
     pub(super) fn follow(&mut self, entry: LogId, command: &Command) {
-        if command.kind == Kind::Level
-            && command.body[..] == EDITIONS_LEVEL.to_be_bytes()
-            && self.begun_at.0 == 0
-        {
-            self.begun_at = entry.index;
-        }
         match command.event().and_then(|it| Edit::decode(&it)) {
             Some(Edit::Pause { function, .. }) => {
                 let pause = Pause { entry, since_ms: command.time_ms, is_acknowledged: false };
@@ -102,7 +93,7 @@ impl Brakes {
         for Called { entry, name, version } in self.calls.remove(&key(run)).unwrap_or_default() {
             let pause = self.pauses.get(&Some(name.clone())).map(|it| it.entry.index);
             assert!(
-                pause.is_none_or(|at| at > seen) || entry <= self.begun_at.0,
+                pause.is_none_or(|at| at > seen),
                 "entry {entry} calls {name}, which is paused since {pause:?}"
             );
             assert!(

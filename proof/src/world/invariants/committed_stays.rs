@@ -1,6 +1,7 @@
 //! Checks that committed entries never change and are the same on every node.
 
 use protocol::client::Outcome;
+use protocol::level::FLOOR;
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, LogId, Membership, Payload, RoleName, Term};
@@ -24,6 +25,10 @@ pub struct Committed {
     switches: Vec<(Index, Version)>,
     /// The time of the last command.
     time_ms: u64,
+    /// Whether an entry has raised the level to the floor.
+    has_floor: bool,
+    /// The last entry that an earlier release has written.
+    pub old_until: Index,
     pub results: Results,
     pub brakes: Brakes,
 }
@@ -108,9 +113,18 @@ impl Committed {
 
     fn push(&mut self, one: One) {
         let command = one.written.payload.as_ref().and_then(Command::decode);
-        if let Some(command) = &command {
+        let is_raise =
+            command.as_ref().is_some_and(|it| it.kind == Kind::Level && it.level() == FLOOR);
+        self.has_floor |= is_raise;
+        let index = self.last().next();
+        assert!(
+            self.has_floor || index <= self.old_until || one.written.payload.is_none(),
+            "entry {index} is written below the floor"
+        );
+        // The raise has no stamp.
+        if let Some(command) = command.as_ref().filter(|_| !is_raise) {
             let back_ms = self.time_ms.saturating_sub(command.time_ms);
-            let (index, may_go_back) = (self.last().next(), command.kind == Kind::SetTime);
+            let may_go_back = command.kind == Kind::SetTime;
             assert!(back_ms == 0 || may_go_back, "the time goes back by {back_ms} ms at {index}");
             self.time_ms = command.time_ms;
             self.brakes.follow(LogId::new(one.term, index), command);

@@ -42,23 +42,18 @@ pub struct MachineProcess {
 }
 
 impl MachineProcess {
-    /// Starts with the data on the disk. With a script, the state machine is a program. A store
-    /// that names no level is one of a release before leases.
+    /// Starts with the data on the disk. With a script, the state machine is a program.
     ///
     /// # Errors
     /// The disk returns an error.
-    pub fn start(
-        disk: &MachineDisk,
-        script: Option<&Script>,
-        names_level: bool,
-    ) -> Result<Self, MachineError> {
+    pub fn start(disk: &MachineDisk, script: Option<&Script>) -> Result<Self, MachineError> {
         let view = SharedState::default();
         let setting = script.map(|script| (script.clone(), disk.clone(), view.clone()));
         let machine = match script {
             Some(script) => new_program(script, disk, &view)?,
             None => Boxed::new(Kv::new(WorldEngine::open(disk.clone(), view.clone())?)),
         };
-        let version = if names_level { machine.version() } else { "0.1.0" };
+        let version = machine.version();
         let host = Host::new(AnyMachine(machine, setting, version), Box::new(disk.clone()))?;
         Ok(Self { host, pinned: None, view, disk: disk.clone() })
     }

@@ -21,8 +21,6 @@ use state_machine::kv::{Kv, MemoryEngine};
 use state_machine::machine::Machine as _;
 use tempfile::TempDir;
 
-use protocol::internal::WORKFLOWS_LEVEL;
-
 use super::{Called, workflow};
 use crate::kv_program::refuses;
 
@@ -204,7 +202,6 @@ impl TablesProgram {
             ask(sql("INSERT INTO lucks (entry, luck) VALUES (?, ?)", json!([entry, luck])))?;
             result.extend(luck.to_be_bytes());
             let fails = "SET times = iif(id = 1, times + 1, -1)";
-            let has_workflows = self.run["level"].as_u64() >= Some(WORKFLOWS_LEVEL.into());
             match luck % 40 {
                 0 => return Ok(json!({ "error": "KeyError" })),
                 // The first ends the transaction of the whole batch, and the second keeps a row.
@@ -215,11 +212,11 @@ impl TablesProgram {
                     let long = json!(["x".repeat(1_100_000)]);
                     ask(sql("UPDATE tried SET times = times + length(?) WHERE id = 1", long))?;
                 }
-                8..=10 if has_workflows => {
+                8..=10 => {
                     ask(sql("INSERT INTO flows (entry) VALUES (?)", json!([entry])))?;
                     ask(json!({"start": "order", "id": entry.to_string(), "args": {"entry": entry, "luck": luck}}))?;
                 }
-                choice @ 11..=14 if has_workflows => {
+                choice @ 11..=14 => {
                     let id = ask(sql("SELECT max(entry) FROM flows", json!([])))?["rows"][0][0].to_string();
                     ask(if choice < 13 { json!({"send": "Paid", "to": id}) } else { json!({ "cancel_workflow": id }) })?;
                 }

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use protocol::client::{Outcome, QueryError, Submit, SubmitError, WatchError};
 use protocol::etcd::messages::{LeaseGrantRequest, LeaseTimeToLiveRequest};
 use protocol::etcd::{Call, KeyRange};
-use protocol::level;
 use protocol::machine::KV_TYPE;
 use protocol::token::{Denied, Role};
 use tokio::time::{sleep, timeout};
@@ -60,14 +59,12 @@ impl ClientServer {
         format!("{}{}", caller.unwrap_or_default(), self.client)
     }
 
-    /// Returns the caller for an entry, if the cluster has the level for that.
+    /// Returns the caller for an entry.
     pub(crate) fn signature(&self) -> Option<Arc<str>> {
         if self.forwarded_for.is_some() {
             return self.forwarded_for.clone();
         }
-        let identity = self.identity.as_ref()?;
-        let has_level = self.shared.commits.borrow().level >= level::CALLERS;
-        has_level.then(|| Arc::clone(&identity.caller))
+        self.identity.as_ref().map(|identity| Arc::clone(&identity.caller))
     }
 
     /// Checks that the client may get any data.
@@ -80,11 +77,7 @@ impl ClientServer {
         if identity.name().is_none() || node.gate.is_confirmed() {
             return Ok(());
         }
-        let commits = self.shared.commits.borrow();
-        let is_caught_up =
-            commits.is_attached() && commits.applied >= *self.shared.committed.borrow();
-        let is_low = commits.level < level::CALLERS && self.shared.leader.borrow().is_some();
-        Err(if is_low && is_caught_up { Barred::Level(commits.level) } else { Barred::Unconfirmed })
+        Err(Barred::Unconfirmed)
     }
 
     /// Checks an operation. It must also work without a leader, because it may bring one back.

@@ -33,7 +33,7 @@ use crate::intake::Lane;
 use crate::pipeline::ask;
 use crate::pipeline::backlog::{Backlog, SMALL_BYTES};
 use crate::pipeline::digest_entries::{Condition, EntriesEvent};
-pub(crate) use requests::{encode, is_above_level, stopping, without_session};
+pub(crate) use requests::{encode, stopping, without_session};
 
 /// Shortest and longest margin between an answer and the caller's deadline, so that the answer
 /// arrives in time. Within these bounds, the margin is an eighth of the remaining time. The stages

@@ -8,17 +8,16 @@ use protocol::client::{
     Answer, ChangeSession, LeaderHint, MAX_COMMAND_BYTES, OpenSession, Query, QueryError,
     SessionChange, Submit, SubmitError, Submitted,
 };
-use protocol::compat::Capabilities;
 use protocol::kv;
-use protocol::kv::command::{LARGE_LEVEL, MAX_REQUEST_BYTES};
-use protocol::level::{self, FIRST_OF_STORE, KNOWN, Level};
+use protocol::kv::command::MAX_REQUEST_BYTES;
+use protocol::level::FLOOR;
 use protocol::machine::KV_TYPE;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, sleep_until, timeout, timeout_at};
 
 use super::ClientServer;
-use crate::command::{Command, Kind, MARKS_LEVEL};
+use crate::command::{Command, Kind};
 use crate::consensus::NodeId;
 use crate::counters::Ticket;
 use crate::in_ticks;
@@ -83,14 +82,9 @@ impl ClientServer {
         let too_large = |(bytes, limit)| SubmitError::TooLarge { bytes, limit };
         self.check_size(&request.command, MAX_REQUEST_BYTES).map_err(too_large)?;
         self.check_type(request.for_kv, |reason| SubmitError::Refused { reason })?;
-        if is_above_level(&request, self.shared.commits.borrow().level) {
-            Box::pin(self.wait_for_level(due, |level| !is_above_level(&request, level))).await;
-            // Earlier releases could not even store a longer entry.
-            let level = self.shared.commits.borrow().level;
-            if level < LARGE_LEVEL && is_above_level(&request, LARGE_LEVEL - 1) {
-                self.check_size(&request.command, MAX_REQUEST_BYTES).map_err(too_large)?;
-                return Err(SubmitError::Refused { reason: level::lacking(LARGE_LEVEL, level) });
-            }
+        if request.command.len() > MAX_COMMAND_BYTES {
+            // Only the key-value store takes such a command.
+            Box::pin(self.wait_for_type(due)).await;
         }
         self.check_size(&request.command, MAX_COMMAND_BYTES).map_err(too_large)?;
         let _place = match self.try_enter(&request.command) {
@@ -211,7 +205,8 @@ impl ClientServer {
             let command = request.command.clone();
             Box::pin(async move { machine.validate(command).await }).await?;
         }
-        // A new cluster takes no event in the round in which results begin. Nobody else would send it again.
+        // A leader takes no entry before it has raised the level, and no event before results begin. Nobody else would send
+        // the entry of an operator again.
         let patience = due.min(Instant::now() + 2 * self.shared.election_timeout);
         loop {
             let left = due.saturating_duration_since(Instant::now());
@@ -219,7 +214,8 @@ impl ClientServer {
                 Ok(outcome) => outcome.await.map_err(|_gone| stopping())?,
                 Err(refused) => Err(refused),
             };
-            let is_early = kind == Kind::Event && matches!(outcome, Err(StageError::NotReady));
+            let is_of_operator = matches!(kind, Kind::Event | Kind::Quarantine | Kind::Resume);
+            let is_early = is_of_operator && matches!(outcome, Err(StageError::NotReady));
             if is_early && Instant::now() < patience {
                 sleep(self.shared.tick).await;
                 continue;
@@ -294,28 +290,36 @@ impl ClientServer {
         is_recorded.then_some(()).ok_or(StageError::NotReady)
     }
 
-    /// A new cluster needs a moment to raise its level. If it takes longer, the command is refused
-    /// with the reason.
-    pub(crate) async fn wait_for_level(&self, due: Instant, is_enough: impl Fn(Level) -> bool) {
+    /// A new cluster needs a moment to learn the type of its state machine. The caller decides what to do if it takes longer.
+    pub(crate) async fn wait_for_type(&self, due: Instant) {
         let until = due.min(Instant::now() + 2 * self.shared.election_timeout);
         let mut commits = self.shared.commits.clone();
-        let raised = commits.wait_for(|status| is_enough(status.level));
-        drop(timeout_at(until.into(), raised).await);
+        let recorded = commits.wait_for(|status| !status.cluster_machine.is_empty());
+        drop(timeout_at(until.into(), recorded).await);
     }
 
-    /// A new cluster takes no command before its state machines have run.
-    fn not_ready(&self) -> SubmitError {
+    /// Whether the leader may be about to take its first command: it raises the level, its program starts, or results begin.
+    fn is_opening(&self) -> bool {
+        let machine = self.shared.machine.borrow();
         let commits = self.shared.commits.borrow();
-        if commits.cluster_machine.is_empty() && !commits.is_attached() {
-            let reason = format!("the state machine has not started yet: {}", commits.machine);
-            return SubmitError::Refused { reason };
-        } else if commits.level == 0
-            && Capabilities::of_type(&commits.cluster_machine).has_user_code()
-        {
-            let reason = "this new cluster waits until the program has started on a majority; see `outrigger status --all`";
-            return SubmitError::Refused { reason: reason.to_owned() };
-        }
-        SubmitError::Busy
+        let may_open = commits.level < FLOOR || machine.name.is_none() || machine.can.has_tables;
+        may_open && commits.poison.is_none()
+    }
+
+    /// Returns why the leader takes no command.
+    fn not_ready(&self) -> SubmitError {
+        let has_started = self.shared.machine.borrow().name.is_some();
+        let commits = self.shared.commits.borrow();
+        let reason = if commits.poison.is_some() {
+            format!("the program must first get past an earlier command: {}", commits.machine)
+        } else if commits.is_attached() {
+            return SubmitError::Busy;
+        } else if !has_started || commits.cluster_machine.is_empty() {
+            format!("the state machine has not started yet: {}", commits.machine)
+        } else {
+            return SubmitError::Busy;
+        };
+        SubmitError::Refused { reason }
     }
 
     /// Returns the size and its limit, if a command or query is too long. `if_unknown` is the limit while the
@@ -355,7 +359,6 @@ impl ClientServer {
             return Err(SubmitError::Busy);
         }
         let mut search = LeaderSearch::new(self, due);
-        let has_tables = || self.shared.machine.borrow().can.has_tables;
         let mut earlier_attempt_open = false;
         let is_repeatable = is_repeatable(request);
         let grace = if is_repeatable { Duration::ZERO } else { self.shared.election_timeout };
@@ -364,12 +367,7 @@ impl ClientServer {
                 Ok((index, outcome)) => return Ok(Submitted { index: index.0, outcome }),
                 Err(StageError::NotLeader { leader }) => leader,
                 Err(StageError::NotReady) if Box::pin(search.pause()).await => continue,
-                // The first command of a cluster waits for its programs, which can be slow to start.
-                // With tables, it also waits for the further levels, and until results begin.
-                Err(StageError::NotReady)
-                    if Instant::now() < due
-                        && (self.shared.commits.borrow().level < MARKS_LEVEL || has_tables()) =>
-                {
+                Err(StageError::NotReady) if Instant::now() < due && self.is_opening() => {
                     Box::pin(sleep(TRANSFER_PAUSE)).await;
                     continue;
                 }
@@ -587,15 +585,6 @@ fn needs_record(request: &Bytes, machine: &KnownMachine, status: &CommitsStatus)
             Command::decode(request),
             Ok(Gets { .. } | List(_) | Check { .. } | Transaction(_) | Expire { .. } | Etcd(_))
         )
-}
-
-/// Returns whether this is a command that the key-value store does not have at this level.
-pub(crate) fn is_above_level(request: &Submit, level: Level) -> bool {
-    let needs_more = |command: kv::command::Command| command.level() > level.max(FIRST_OF_STORE);
-    level < LARGE_LEVEL && request.command.len() > MAX_COMMAND_BYTES
-        || level < KNOWN
-            && request.for_kv
-            && kv::command::Command::decode(&request.command).is_ok_and(needs_more)
 }
 
 /// A lease must not end because its node has much to do.

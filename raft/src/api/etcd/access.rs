@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use axum::http::header::{AUTHORIZATION, ORIGIN};
 use axum::http::{HeaderMap, HeaderName};
 use protocol::etcd::messages::{AuthenticateRequest, AuthenticateResponse};
-use protocol::level::CALLERS;
 use protocol::token::{Role, Token};
 use tonic::Status;
 
@@ -74,8 +73,7 @@ pub(super) fn admit(
 
 /// A node that has heard from no leader may only not know yet that it should ask for a certificate.
 fn without_name(caller: &Caller) -> Status {
-    let (gate, level) = (&caller.shared().node.gate, caller.shared().commits.borrow().level);
-    if gate.awaits_first_answer() && !(1..CALLERS).contains(&level) {
+    if caller.shared().node.gate.awaits_first_answer() {
         StoreError::NoLeader.into()
     } else {
         Status::invalid_argument("etcdserver: user name is empty")

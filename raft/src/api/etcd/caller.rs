@@ -258,7 +258,6 @@ impl From<Barred> for Status {
         match barred {
             Barred::Revoked | Barred::Ended => invalid_token(),
             Barred::Beyond(..) | Barred::Monitor => permission_denied(),
-            Barred::Level(_) => Self::failed_precondition(barred.to_string()),
             // The client connects again, and learns there what it may do.
             Barred::Unconfirmed | Barred::Changed => Self::unavailable(barred.to_string()),
         }

@@ -242,7 +242,7 @@ impl From<Barred> for Problem {
     fn from(barred: Barred) -> Self {
         let kind = match barred {
             Barred::Revoked | Barred::Ended | Barred::Changed => Kind::Denied,
-            Barred::Beyond(..) | Barred::Level(_) => Kind::NotAllowed,
+            Barred::Beyond(..) => Kind::NotAllowed,
             Barred::Monitor => Kind::RoleTooLow,
             Barred::Unconfirmed => Kind::NoLeader,
         };

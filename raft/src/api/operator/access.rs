@@ -10,7 +10,6 @@ use protocol::client::access::{
 use protocol::client::operation::OperationError;
 use protocol::client::{Answer, Outcome, Query, QueryError, SubmitError, Submitted};
 use protocol::hex::from_hex;
-use protocol::level;
 use protocol::machine::KV_TYPE;
 use protocol::machine::failure::one_line;
 use protocol::machine::tables::OPENAPI_QUERY;
@@ -117,8 +116,6 @@ impl OperatorServer {
 
     /// Returns what the log of this node says, and whether it is the leader's. The gate learns it.
     async fn own_access(&self) -> Option<(Arc<Access>, bool)> {
-        let has_level = self.shared.commits.borrow().level >= level::CALLERS;
-        has_level.then_some(())?;
         let (access, leads) = ask(&self.shared.extra_events, ExtraEvent::Access).await?;
         self.shared.node.gate.learn(Arc::clone(&access));
         Some((access, leads))
@@ -146,10 +143,6 @@ impl OperatorServer {
         mut change: Change,
     ) -> Result<u64, CallError> {
         self.shared.node.gate.settled().await;
-        let (needed, cluster) = (change.level(), self.shared.commits.borrow().level);
-        if cluster < needed {
-            return Err(Declined::Level { needed, cluster }.into());
-        }
         if let Change::RevokeToken(_, at_ms) | Change::RevokeName(_, at_ms) = &mut change {
             // The clock of either machine may have made the token.
             *at_ms = protocol::wall_clock_ms().max(*at_ms);
@@ -183,10 +176,7 @@ impl OperatorServer {
         result: Result<u64, String>,
     ) {
         let (statement, result) = (shortened(statement), result.map_err(shortened));
-        let note = Tagged::SqlResult { entry, statement, result };
-        if self.shared.commits.borrow().level >= note.level() {
-            self.note(note).await;
-        }
+        self.note(Tagged::SqlResult { entry, statement, result }).await;
     }
 
     pub(super) async fn note(&self, entry: Tagged) {
@@ -203,10 +193,6 @@ impl OperatorServer {
         user: &str,
         objection: &str,
     ) -> Result<u64, CallError> {
-        let cluster = self.shared.commits.borrow().level;
-        if cluster < level::CALLERS {
-            return Err(CallError::Refused(level::lacking(level::CALLERS, cluster)));
-        }
         let (user, objection) = (one_line(user), one_line(objection));
         let mut what =
             format!("version {version} with `upgrade --force`, as {user}, although {objection}");

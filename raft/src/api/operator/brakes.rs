@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use protocol::client::operator::Request;
-use protocol::internal::EDITIONS_LEVEL;
 use protocol::internal::brakes::{Brakes, MAX_PAUSED, Rollback};
 use protocol::internal::edits::{Edit, Edited};
 use protocol::internal::functions::Kind as FunctionKind;
@@ -103,15 +102,13 @@ impl Repair<'_> {
     /// Writes into the log what a user does. Unlike other notes, it is written also for a client without a name.
     async fn note_user(&self, user: &str, what: &str) {
         let note = Tagged::Operation(shortened(format!("{what}, as {}", one_line(user))));
-        if self.server.shared.commits.borrow().level >= note.level() {
-            OperatorServer::new(self.server.clone()).note(note).await;
-        }
+        OperatorServer::new(self.server.clone()).note(note).await;
     }
 
     async fn as_leader(&self) -> Result<(Brakes, Option<Version>), CallError> {
         let Self { server, due } = *self;
-        server.wait_for_level(due, |level| level >= EDITIONS_LEVEL).await;
-        super::data::check(&server.shared, EDITIONS_LEVEL)?;
+        server.wait_for_type(due).await;
+        super::data::check(&server.shared)?;
         // A new leader may not have seen all entries of earlier terms.
         loop {
             let leader = *server.shared.leader.borrow();

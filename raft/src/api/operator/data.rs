@@ -11,8 +11,7 @@ use std::time::{Duration, Instant};
 use protocol::client::MAX_COMMAND_BYTES;
 use protocol::client::archive::Base64;
 use protocol::client::operation::OperationError;
-use protocol::internal::edits::{Edit, Edited, LEVEL, Purged};
-use protocol::level::{self, Level};
+use protocol::internal::edits::{Edit, Edited, Purged};
 use protocol::task::spawn_blocking;
 use protocol::wall_clock_ms;
 use tokio::task::JoinError;
@@ -36,8 +35,6 @@ const PATIENCE: Duration = Duration::from_mins(1);
 pub(crate) enum Declined {
     #[error("this needs a program with tables, whose state machine has started")]
     NoTables,
-    #[error("{}", level::lacking(*.0, *.1))]
-    Level(Level, Level),
     #[error("the request has more than 1 MiB, or cannot be read")]
     Invalid,
     #[error("its state machine has not applied entry {0}; see `outrigger status --all`")]
@@ -67,10 +64,8 @@ pub(crate) enum Declined {
     Panic(#[from] JoinError),
 }
 
-pub(super) fn check(node: &Handles, needed: Level) -> Result<(), Declined> {
-    node.machine.borrow().can.has_tables.then_some(()).ok_or(Declined::NoTables)?;
-    let level = node.commits.borrow().level;
-    (level >= needed).then_some(()).ok_or(Declined::Level(needed, level))
+pub(super) fn check(node: &Handles) -> Result<(), Declined> {
+    node.machine.borrow().can.has_tables.then_some(()).ok_or(Declined::NoTables)
 }
 
 pub(super) async fn edit(
@@ -80,10 +75,11 @@ pub(super) async fn edit(
 ) -> Result<Edited, Declined> {
     let edit = edit.bytes().filter(|it| it.len() <= MAX_COMMAND_BYTES).ok_or(Declined::Invalid)?;
     // A pause has its own call, which names its operator.
-    let known = Edit::decode(&edit).filter(|_| Edit::of_pauses(&edit).is_none());
-    let needed = known.ok_or(Declined::Invalid)?.level();
-    node.server.wait_for_level(due, |level| level >= needed).await;
-    check(&node.shared, needed)?;
+    if Edit::decode(&edit).is_none() || Edit::of_pauses(&edit).is_some() {
+        return Err(Declined::Invalid);
+    }
+    node.server.wait_for_type(due).await;
+    check(&node.shared)?;
     Ok(write_edit(&node.server, due, edit.into()).await)
 }
 
@@ -128,7 +124,7 @@ pub(super) async fn purge_state(
     let (shared, reports) = (&node.shared, &node.shared.reports);
     reports.purged_state.store(0, Ordering::Relaxed);
     wait_until_applied(node, due, entry).await?;
-    check(&node.shared, LEVEL)?;
+    check(&node.shared)?;
     tracing::warn!(client = node.server.who(), entry, "an operator purges this node");
     purge_tables(node, true).await?;
     let directory = shared.node.directory.with_file_name("");

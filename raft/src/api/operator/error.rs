@@ -7,7 +7,6 @@ use protocol::client::WatchError;
 use protocol::client::access::{MAX_AUTHORITIES, MAX_AUTHORITY_BYTES, MAX_GRANTS, MAX_REVOKED};
 use protocol::client::operation::OperationError;
 use protocol::internal::brakes::MAX_PAUSED;
-use protocol::level::{self, Level};
 use protocol::machine::versions::Version;
 use protocol::token::InvalidClaim;
 use protocol::wire::certificate::Flaw;
@@ -74,8 +73,6 @@ pub(crate) enum CallError {
 /// Why access is not changed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Declined {
-    #[error("{}", level::lacking(*.needed, *.cluster))]
-    Level { needed: Level, cluster: Level },
     #[error(transparent)]
     Claim(#[from] InvalidClaim),
     #[error("a certificate cannot have the role join. Use a token")]

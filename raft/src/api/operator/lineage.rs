@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use protocol::client::operation::OperationError;
-use protocol::internal::lineage::{Change, Commit, LEVEL, Lineage, Succession, safe};
-use protocol::level;
+use protocol::internal::lineage::{Change, Commit, Lineage, Succession, safe};
 use protocol::machine::versions::Version;
 
 use super::OperatorServer;
@@ -76,12 +75,6 @@ impl Writing<'_> {
 
     async fn write(self, change: Change) -> Result<(), CallError> {
         let Self { server, due } = self;
-        server.wait_for_level(due, |level| level >= LEVEL).await;
-        let cluster = server.shared.commits.borrow().level;
-        if cluster < LEVEL {
-            return Err(CallError::Refused(level::lacking(LEVEL, cluster)));
-        }
-
         let operator = OperatorServer::new(server.clone());
         let written = Box::pin(operator.record(due, Tagged::Lineage(change))).await;
         written.map_err(|error| OperationError::Unknown { reason: error.to_string() })?;

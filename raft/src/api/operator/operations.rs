@@ -223,9 +223,7 @@ impl OperatorServer {
             (EffectsRequest::Drop(_), Some(effect)) => {
                 let id = &effect.summary.id;
                 let mut event = Event::outcome(id, Err("dropped by an operator".to_owned()));
-                event.drop = super::data::check(&self.shared, protocol::internal::EDITIONS_LEVEL)
-                    .ok()
-                    .map(|()| id.clone());
+                event.drop = super::data::check(&self.shared).ok().map(|()| id.clone());
                 self.server.write_entry(due, Kind::Event, event.encode()).await?;
                 tracing::info!(id, name = effect.summary.name, "an operator has dropped an effect");
                 let dropped = EntriesEvent::EffectDropped(Position::of(id).unwrap_or_default());
@@ -233,7 +231,7 @@ impl OperatorServer {
             }
             (EffectsRequest::Resume, _) if answer.status.is_held => {
                 self.server.write_entry(due, Kind::Resume, Bytes::new()).await?;
-                if super::data::check(&self.shared, protocol::internal::ORIGINS_LEVEL).is_ok() {
+                if super::data::check(&self.shared).is_ok() {
                     // At their next entry, the tables give the effects the time of the hold back.
                     self.server.write_entry(due, Kind::Event, Event::default().encode()).await?;
                 }

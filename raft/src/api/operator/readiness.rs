@@ -144,6 +144,7 @@ impl OperatorServer {
                 .push("only two nodes vote, so writes stop if one fails. Add a node".to_owned());
         }
         warnings.extend(condition.not_admitted.clone().filter(|_| !status.is_leader()));
+        warnings.extend(condition.excluded.iter().cloned());
         warnings.extend(condition.hold_warning(&core));
         warnings.extend(condition.level_warning());
         warnings.extend(condition.program_warning());

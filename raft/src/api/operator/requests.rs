@@ -8,8 +8,7 @@ use protocol::client::operator::{Described, OperatorService, Plea, Request};
 use protocol::client::{MAX_COMMAND_BYTES, Outcome};
 use protocol::compat::Worded;
 use protocol::etcd::inquiry::{HISTORY_MIB, Retention};
-use protocol::internal::edits::{self, Edit};
-use protocol::level::{self, RETENTION};
+use protocol::internal::edits::Edit;
 use protocol::machine::KV_TYPE;
 use protocol::machine::agenda::Event;
 use protocol::machine::tables::Refusal;
@@ -141,15 +140,7 @@ impl OperatorServer {
         if !self.shared.machine.borrow().can.has_tables {
             return refuse("only a program with tables can be changed with SQL");
         }
-        // The first entry of a new cluster runs the migrations, which may need its level.
-        self.server.wait_for_level(due, |level| level >= edits::LEVEL).await;
-        let event = if self.shared.commits.borrow().level >= edits::LEVEL {
-            Edit::Sql { script: statement.clone(), is_dry: false }.encode()
-        } else {
-            let mut event = Event::default();
-            event.sql = Some(statement.clone());
-            event.encode()
-        };
+        let event = Edit::Sql { script: statement.clone(), is_dry: false }.encode();
         if event.len() > MAX_COMMAND_BYTES {
             return refuse("the statement has more than 1 MiB");
         }
@@ -183,7 +174,7 @@ impl OperatorServer {
         due: Instant,
         limit_mib: Option<u64>,
     ) -> Result<Retention, CallError> {
-        self.server.wait_for_level(due, |level| level >= RETENTION).await;
+        self.server.wait_for_type(due).await;
         let status = self.shared.commits.borrow().clone();
         let refuse = |reason: String| Err(CallError::Refused(reason));
         if !["", KV_TYPE].contains(&&*status.cluster_machine) {
@@ -193,9 +184,6 @@ impl OperatorServer {
             if !HISTORY_MIB.contains(&limit_mib) {
                 let (least, most) = HISTORY_MIB.into_inner();
                 return refuse(format!("the limit must be {least} to {most} MiB"));
-            }
-            if status.level < RETENTION {
-                return refuse(level::lacking(RETENTION, status.level));
             }
             let mut event = Event::default();
             event.history_bytes = Some(limit_mib << 20);

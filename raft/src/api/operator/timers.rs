@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use protocol::client::operator::Timers;
 use protocol::compat::Capabilities;
 use protocol::machine::agenda::Event;
-use protocol::machine::timers::{LEVEL, MAX_EVENTS, Selection};
+use protocol::machine::timers::{MAX_EVENTS, Selection};
 use protocol::wire::MAX_DEADLINE;
 use tokio::time::sleep;
 
@@ -41,8 +41,6 @@ pub(crate) enum Declined {
     Unlisted(String),
     #[error("the program has not applied entry {0} in time; see `outrigger status --all`")]
     Behind(Index),
-    #[error("failed work needs level {LEVEL}: upgrade all nodes")]
-    Level,
     #[error("name 1 to {MAX_EVENTS} ids, each of at most {MAX_ID_BYTES} bytes")]
     Ids,
 }
@@ -105,7 +103,7 @@ impl OperatorServer {
                 let listing = machine.timers(selection.clone(), left).await.transpose();
                 let listing = listing.map_err(Declined::Unlisted)?;
                 if let Some(listing) = listing.filter(|it| it.applied_index >= wanted.0) {
-                    return Ok(Timers::new(listing, status.level >= LEVEL));
+                    return Ok(Timers::new(listing, true));
                 }
             }
             sleep(self.shared.tick).await;
@@ -124,9 +122,6 @@ impl OperatorServer {
             || ids.iter().any(|id| id.len() > MAX_ID_BYTES)
         {
             return Err(Declined::Ids.into());
-        }
-        if self.shared.commits.borrow().level < LEVEL {
-            return Err(Declined::Level.into());
         }
         let mut last = Index(0);
         for event in ids.iter().map(|id| event(id)) {

@@ -18,7 +18,6 @@ use protocol::client::{
     ClientServiceRequest as Request, ClientServiceResponse as Response, QueryError, Submit,
     SubmitError, Submitted,
 };
-use protocol::level::Level;
 use protocol::machine::KV_TYPE;
 use protocol::token::Role;
 use protocol::wire::{Io, MAX_REQUESTS_PER_CONNECTION};
@@ -27,7 +26,7 @@ use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
 
 use super::stopping::UntilStopping;
-use crate::api::calls::{ClientServer, is_above_level, stopping};
+use crate::api::calls::{ClientServer, stopping};
 use crate::api::limits::Rest;
 use crate::command::Kind;
 use crate::counters::Ticket;
@@ -89,7 +88,6 @@ struct Direct {
 struct Admission {
     below_bytes: u64,
     is_kv: bool,
-    level: Level,
 }
 
 impl Admission {
@@ -101,17 +99,11 @@ impl Admission {
             && *shared.leader.borrow() == Some(shared.node.id)
             && machine.name.as_deref() == Some(&*commits.cluster_machine);
         let below_bytes = machine.validate_from_bytes?.min(SMALL_BYTES as u64);
-        is_open.then_some(Self {
-            below_bytes,
-            is_kv: &*commits.cluster_machine == KV_TYPE,
-            level: commits.level,
-        })
+        is_open.then_some(Self { below_bytes, is_kv: &*commits.cluster_machine == KV_TYPE })
     }
 
     fn takes(self, request: &Submit) -> bool {
-        (request.command.len() as u64) < self.below_bytes
-            && (self.is_kv || !request.for_kv)
-            && !is_above_level(request, self.level)
+        (request.command.len() as u64) < self.below_bytes && (self.is_kv || !request.for_kv)
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use protocol::client::overview::size_text;
 use protocol::etcd::inquiry::{DEFAULT_HISTORY_BYTES, HISTORY_MIB, Inquiry, Retention};
-use protocol::level::RETENTION;
+use protocol::level::FLOOR;
 use protocol::machine::KV_TYPE;
 use protocol::machine::agenda::Event;
 
@@ -32,7 +32,7 @@ impl StoreClient<'_> {
             // A reader can miss a revision without an entry.
             let has_news = applied != Some(status.applied) || before.first_revision > 0;
             if *status.cluster_machine != *KV_TYPE
-                || status.level < RETENTION
+                || status.level < FLOOR
                 || !status.is_attached()
                 || !has_news
             {

@@ -41,6 +41,8 @@ pub(super) struct Prepared {
     pub(super) refusal: Option<String>,
     /// The level whose rules apply; 0 if the state machine has no such rules.
     pub(super) level: Level,
+    /// Whether the state machine keeps the work that fails at this entry.
+    pub(super) is_keeping: bool,
     /// The name of its caller, if the state machine takes that.
     pub(super) caller: Option<Box<str>>,
 }
@@ -161,10 +163,26 @@ impl Sessions {
             let record = command.filter(|command| command.kind == Kind::Machine);
             let sequence = record.map_or(0, |record| record.sequence);
             let header = EntryHeader { kind: EntryKind::Skip, term, time_ms, session: 0, sequence };
-            return Prepared { id, header, command: event, refusal: None, level: 0, caller: None };
+            return Prepared {
+                id,
+                header,
+                command: event,
+                refusal: None,
+                level: 0,
+                is_keeping: false,
+                caller: None,
+            };
         };
         let header = EntryHeader { kind: EntryKind::Command, term, time_ms, session, sequence };
-        Prepared { id, header, command: body, refusal: None, level: 0, caller: None }
+        Prepared {
+            id,
+            header,
+            command: body,
+            refusal: None,
+            level: 0,
+            is_keeping: false,
+            caller: None,
+        }
     }
 }
 

@@ -39,14 +39,12 @@ pub(super) struct Batches {
     given: Index,
     /// Lowest index in any call of [`Batches::begin`]. Entries up to this index were never sent.
     fed_after: Option<Index>,
-    /// From this entry on, the state machine keeps failed work.
-    pub(super) keeping_from: Option<Index>,
 }
 
 impl Batches {
     /// Records that a state machine that has applied `applied` gets the entries after it.
     pub(super) fn begin(&mut self, applied: Index, pace: Pace) {
-        (self.pace, self.keeping_from) = (pace, None);
+        self.pace = pace;
         self.fed_after = Some(self.fed_after.map_or(applied, |lowest| lowest.min(applied)));
     }
 
@@ -119,7 +117,7 @@ impl Batches {
                 private = entry.header.session;
                 session = public_session_id(private);
             }
-            if self.keeping_from.is_some_and(|from| from <= entry.id.index) {
+            if entry.is_keeping {
                 blob.mark_keeping();
             }
             if let Some(name) = &entry.caller {

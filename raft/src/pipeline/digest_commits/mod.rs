@@ -64,6 +64,7 @@ use crate::checks::Checks;
 use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload, Term};
 use crate::control::OwnCopy;
+use crate::old_levels;
 use crate::session::{SessionTable, Sessions};
 
 /// Default of [`DigestCommits::with_machine_timeout`].
@@ -108,8 +109,6 @@ pub struct DigestCommits {
     pub(super) is_loading: bool,
     /// The time of all queries, if the node only answers about the past.
     past_ms: Option<u64>,
-    /// Whether this process has seen a committed command, or a snapshot that it has not taken itself.
-    has_commands: bool,
     unanswered: Option<Unanswered>,
     /// Highest entry that a state machine has applied since the start of this process. `applied`
     /// can be lower: a program that keeps its state in memory loses it at each restart.
@@ -156,7 +155,6 @@ impl DigestCommits {
             inherited: Index(0),
             is_loading: false,
             past_ms: None,
-            has_commands: false,
             unanswered: None,
             highest_applied: Index(0),
             caught_up_at: Index(0),
@@ -255,15 +253,7 @@ impl DigestCommits {
             // Migrations run at the first entry with a time. A later quarantine must not change which.
             prepared.header.time_ms = time_ms.unwrap_or(prepared.header.time_ms);
             let level = self.sessions.level_at(index);
-            let has_rules =
-                self.can.has_keys() || self.can.has_tables && level >= level::SOUND_TABLES;
-            prepared.level = if has_rules { level } else { 0 };
-            if self.can.has_tables
-                && level == level::SOUND_TABLES
-                && self.sessions.level_at(index.prev()) < level
-            {
-                self.checks.checksums.note_examination();
-            }
+            prepared.level = old_levels::named_for(self.can, level);
             if prepared.header.kind == EntryKind::Command
                 && let Some(reason) = self.can.refusal(&prepared.command, level)
             {
@@ -273,9 +263,8 @@ impl DigestCommits {
             if let (true, Payload::Command(payload)) = (self.can.takes_callers, &entry.payload) {
                 prepared.caller = Command::caller_of(payload).and_then(name_of).map(Into::into);
             }
-            if self.can.keeps_failed_work_at(level) {
-                self.batches.keeping_from.get_or_insert(index);
-            }
+            prepared.is_keeping =
+                self.can.keeps_failed_work && old_levels::keeps_failed_work(level);
             if self.can.has_user_code()
                 && (prepared.header.kind == EntryKind::Command || time_ms.is_some())
             {
@@ -291,9 +280,7 @@ impl DigestCommits {
         let (mut is_skipped, checksums) = (false, &mut self.checks.checksums);
         match command.filter(|_| index > self.sessions.last_index()) {
             Some(it) if it.is_comparison() => checksums.note_comparison(index, self.now),
-            Some(it) if it.kind == Kind::Apply => {
-                (checksums.is_touched, self.has_commands) = (true, true);
-            }
+            Some(it) if it.kind == Kind::Apply => checksums.is_touched = true,
             Some(it) if it.kind == Kind::Event => checksums.is_touched |= self.can.has_agenda,
             Some(it) if it.kind == Kind::Switch && self.sessions.switches().newest().is_some() => {
                 self.checks.note_switch(it.switch().1.unwrap_or(index));
@@ -359,6 +346,7 @@ impl DigestCommits {
         entries: impl FnOnce(Index) -> Vec<Entry>,
     ) {
         let can_run = self.is_attached()
+            && self.sessions.level() >= level::FLOOR
             && self.once.lacks_program.is_none()
             && self.batches.last().is_none()
             && self.next > self.sessions.last_index()
@@ -401,7 +389,6 @@ impl DigestCommits {
     /// some of these entries, it is restored from the snapshot.
     pub fn install(&mut self, last: Index, session_table: SessionTable, callers: Vec<Waiting>) {
         self.sessions.install(session_table);
-        self.has_commands = true;
         self.levels.note_committed(self.sessions.level());
         for waiting in callers {
             let outcome = self.sessions.outcome_of_replaced(waiting.command_id, waiting.checksum);
@@ -433,9 +420,7 @@ impl DigestCommits {
             given: self.batches.given(),
             in_flight: self.batches.last_in_flight(),
             is_loading: self.is_loading,
-            has_commands: self.has_commands,
             level: self.levels.status(),
-            offered_level: self.levels.raft,
             logged_level: self.levels.own,
             halt: self.levels.halt(),
             running: self.running(),
@@ -458,6 +443,15 @@ impl DigestCommits {
             report: self.reviews.report.as_ref(),
             agenda: self.reviews.agenda.as_ref(),
         }
+    }
+
+    /// Whether results have not begun, although the program has tables. With `is_wary`, also if it has not said so yet.
+    pub(super) fn may_need_results(&self, is_wary: bool) -> bool {
+        let machine = &**self.sessions.machine();
+        let may_be_program =
+            machine.is_empty() || Capabilities::of_type(machine).has_child_process();
+        let is_unknown = self.levels.status().known.is_none() && may_be_program;
+        self.sessions.resolution().is_none() && (self.can.has_tables || is_wary && is_unknown)
     }
 
     /// Tells all callers that wait for a result to ask again.

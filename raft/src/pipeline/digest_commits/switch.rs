@@ -4,9 +4,9 @@
 //! entries up to the next switch. There, the node takes a snapshot, and so needs the next version.
 //! Nothing else is stored, so a crash in the middle of a switch needs no code of its own.
 //!
-//! Tables stay when their program is exchanged. So in place of that snapshot, the data directory only
-//! notes that they have [`Passed`] the switch. The snapshot follows while commands go on. Tables that
-//! are lost before then take the way of any other state: the old snapshot, and the old version.
+//! Releases up to 0.1.22 took no such snapshot of tables, but noted in the data directory that these had [`Passed`] the
+//! switch. The note still counts, because otherwise sound tables would be discarded, and rebuilt by a version that may not run
+//! any more. Tables that are lost take the way of any other state: the old snapshot, and the old version.
 //!
 //! Once results have begun, any version can get any entry, because only writes are repeated. A node then
 //! simply needs the newest version, which runs all entries that lack a result. So each such switch reaches
@@ -18,7 +18,7 @@
 use protocol::compat::MachineState;
 use protocol::machine::failure::{BUSY, SWITCHING};
 use protocol::machine::versions::Version;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::attachment::Machine;
 use super::{DigestCommits, Versions};
@@ -30,8 +30,7 @@ use crate::session::{Sessions, Switch};
 const PATIENCE: u64 = 10;
 
 /// The tables of this node have got each entry up to `entry` from the right version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub struct Passed {
     /// The last entry before a switch.
     pub entry: Index,
@@ -125,7 +124,6 @@ impl DigestCommits {
         let found = tail.iter().rev().find(is_correction);
         self.switching.last_correction = found.map_or(unseen, |entry| entry.id.index);
         self.inherited = last;
-        self.has_commands |= self.switching.saved > Index(0);
     }
 
     /// Returns whether the connected program, which has applied `applied`, may know a switch that
@@ -146,27 +144,11 @@ impl DigestCommits {
         waits
     }
 
-    /// Returns the switch that the tables wait at.
-    pub(in crate::pipeline) fn passable_switch(&self) -> Option<Passed> {
-        let next = self
-            .switching
-            .next(&self.sessions)
-            .filter(|_| self.can.has_tables && self.needs_snapshot())?;
-        Some(Passed { entry: self.applied.index, version: next.version })
-    }
-
     /// Sets what the data directory says at the start.
     #[must_use]
     pub fn with_passed(mut self, passed: Option<Passed>) -> Self {
         self.switching.passed = passed;
         self
-    }
-
-    pub(in crate::pipeline) fn note_passed(&mut self, passed: Passed) {
-        // Other tables may have attached while the note was written.
-        if self.passable_switch() == Some(passed) {
-            self.switching.passed = Some(passed);
-        }
     }
 
     /// Records the last entry of the newest snapshot.

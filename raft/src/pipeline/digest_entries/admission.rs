@@ -5,11 +5,11 @@ use protocol::client::SubmitError;
 use protocol::compat::Capabilities;
 use protocol::internal::brakes::PAUSED;
 use protocol::internal::edits::Edit;
-use protocol::level::PAUSES;
+use protocol::level::{self, FLOOR};
 
 use super::{Content, DigestEntries, MAX_WAITING_CALLERS, Signed, Submission};
 use crate::command::{Command, Kind};
-use crate::consensus::{NodeId, Proposal, ProposalId, RoleName};
+use crate::consensus::{Proposal, ProposalId, RoleName};
 use crate::control::OwnEntry;
 use crate::pipeline::StageError;
 use crate::pipeline::pending::Waiting;
@@ -32,7 +32,9 @@ impl DigestEntries {
         if let Some(reason) = lack.filter(|_| kind == Kind::Event && Edit::needs_room(&body)) {
             return waiting.answer(Err(SubmitError::no_room(reason).into()));
         }
-        let time_ms = match self.stamp((kind == Kind::Apply).then_some(&body)) {
+        // A quarantine must pass, because its entry may be what keeps the results from beginning.
+        let is_early = if kind == Kind::Quarantine { !self.has_floor() } else { !self.may_run() };
+        let time_ms = match self.stamp(is_early, (kind == Kind::Apply).then_some(&body)) {
             Ok(time_ms) => time_ms,
             Err(refusal) => return waiting.answer(Err(refusal)),
         };
@@ -71,7 +73,12 @@ impl DigestEntries {
                 let (expires, ticket) =
                     (self.commits.deadline(timeout_ticks), self.commands_waiting.issue());
                 let waiting = Waiting { reply, expires, ticket, command_id: None, checksum: 0 };
-                match self.stamp(None) {
+                let cluster = self.commits.sessions.level().max(FLOOR);
+                if entry.level() > cluster {
+                    let reason = level::lacking(entry.level(), cluster);
+                    return waiting.answer(Err(SubmitError::Refused { reason }.into()));
+                }
+                match self.stamp(!self.has_floor() || self.controllers.awaits_begin, None) {
                     Ok(time_ms) => {
                         let payload = entry.encode_with(time_ms, caller.as_deref());
                         proposals.push(self.proposal(payload, waiting));
@@ -82,16 +89,30 @@ impl DigestEntries {
         }
     }
 
+    /// Whether the log has raised the level to the floor. Nothing else is written before that.
+    pub(super) fn has_floor(&self) -> bool {
+        self.logged_level.has_floor(self.raft(), &self.commits.sessions)
+    }
+
+    /// Whether an entry may be written that a state machine runs. Tables get none until results have begun.
+    pub(super) fn may_run(&self) -> bool {
+        self.has_floor() && !self.commits.may_need_results(self.awaits_machine)
+    }
+
     /// Returns the time of a new entry, or why there can be none. `command` is for the state machine.
-    fn stamp(&mut self, command: Option<&Bytes>) -> Result<u64, StageError<SubmitError>> {
+    fn stamp(
+        &mut self,
+        is_early: bool,
+        command: Option<&Bytes>,
+    ) -> Result<u64, StageError<SubmitError>> {
         if self.handover.is_draining || self.is_refused() {
             return Err(StageError::NotLeader { leader: self.other_leader() });
         }
-        if self.handover.next.is_some() || self.controllers.awaits_begin {
+        if self.handover.next.is_some() {
             return Err(StageError::NotReady);
         }
         // Also on a candidate: it may lead when the core gets the command.
-        if command.is_some() && self.controllers.level.delays_commands {
+        if is_early {
             let leader = self.status_as_leader().err();
             return Err(
                 leader.map_or(StageError::NotReady, |leader| StageError::NotLeader { leader })
@@ -135,8 +156,6 @@ impl DigestEntries {
         proposals
     }
 
-    /// After a start, the level can stand in entries that were not read yet. Below its level, a pause
-    /// only says that time has passed.
     fn may_have_pauses(&self) -> bool {
         // A pause is an event with the present time. It would fire the timers of the past that this node loads.
         if self.commits.is_loading
@@ -144,15 +163,7 @@ impl DigestEntries {
         {
             return false;
         }
-        let raft = self.raft();
-        let knows = |node: &NodeId| {
-            let known = self.reports.of(*node).and_then(|said| said.known_level);
-            known.is_none_or(|known| known >= PAUSES)
-        };
-        raft.role() != RoleName::Follower
-            && (self.clock.level().max(self.commits.levels.status().cluster) >= PAUSES
-                || self.commits.sessions.last_index() < self.unseen_until
-                    && raft.status().membership.nodes.keys().all(knows))
+        self.raft().role() != RoleName::Follower && self.may_run()
     }
 
     fn proposal(&mut self, command: Bytes, waiting: Waiting) -> Proposal {

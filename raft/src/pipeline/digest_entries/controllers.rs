@@ -9,7 +9,7 @@ use super::{DigestEntries, EntriesActions, ExtraEvent, core};
 use crate::consensus::{
     Envelope, Input, Message, NodeId, Proposal, ProposalId, ReadId, RoleName, Token,
 };
-use crate::control::{self, Actions, Controllers, OwnEntry, Turn, View};
+use crate::control::{self, Actions, Controllers, LoggedLevel, OwnEntry, Turn, View};
 use crate::counters::ResultNews;
 use crate::membership::start_over::Differences;
 use crate::membership::starts::Starts;
@@ -22,11 +22,16 @@ impl DigestEntries {
         self
     }
 
-    /// Lets the first command of a new cluster wait until results are checked. That needs greetings.
+    /// Lets commands wait until a program has said whether it has tables. Only tests without a state machine leave it out.
     #[must_use]
-    pub fn with_first_command_delayed(mut self, is_delayed: bool) -> Self {
-        self.controllers.level.delays_commands = is_delayed;
-        self
+    pub fn awaiting_machine(self) -> Self {
+        Self { awaits_machine: true, ..self }
+    }
+
+    /// Sets what the whole log says about the level. [`Self::new`] sees only its newest entries.
+    #[must_use]
+    pub(crate) fn with_logged_level(self, logged_level: LoggedLevel) -> Self {
+        Self { logged_level, ..self }
     }
 
     /// Sets what the data directory remembers.
@@ -82,8 +87,6 @@ impl DigestEntries {
                 self.commits.sessions.forget_results_up_to(entry);
                 _ = reply.send(());
             }
-            ExtraEvent::AskSwitch(reply) => _ = reply.send(self.commits.passable_switch()),
-            ExtraEvent::SwitchNoted(passed) => self.commits.note_passed(passed),
             ExtraEvent::Plea(node, plea) => {
                 let (controllers, view) = self.view();
                 if controllers.results.hear(&view, node, plea) {
@@ -146,6 +149,9 @@ impl DigestEntries {
             autopilot: &self.autopilot,
             ticks: self.now,
             tick_ms: self.tick_ms,
+            logged_level: self.logged_level.highest,
+            has_floor: self.has_floor(),
+            may_run: self.may_run(),
             is_draining: self.handover.is_draining,
             is_handing_over: self.handover.next.is_some(),
         };

@@ -49,7 +49,7 @@ pub struct Submission {
     pub reply: Reply<SubmitOutcome>,
 }
 
-/// An entry with a caller. The cluster must have [that level](protocol::level::CALLERS).
+/// An entry with a caller.
 #[derive(Debug)]
 pub struct Signed {
     pub(crate) caller: Option<Arc<str>>,
@@ -261,12 +261,8 @@ pub enum ExtraEvent {
     Traces(Vec<protocol::machine::calls::Trace>),
     /// The data directory says that the state is doubtful.
     DoubtNoted,
-    /// Gets the switch at which this node waits, if it can pass it without a snapshot.
-    AskSwitch(Reply<Option<crate::pipeline::digest_commits::Passed>>),
     /// Asks whether the tables can follow the log without their program. `None` before results begin.
     AskOnlyRepeats(Reply<Option<bool>>),
-    /// The data directory names that switch.
-    SwitchNoted(crate::pipeline::digest_commits::Passed),
     /// This node asks the leader for help.
     Plea(NodeId, Plea),
     /// An operator accepts the results of a replay. Gets whether this node leads, and waits for that.

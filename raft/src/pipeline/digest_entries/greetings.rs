@@ -119,6 +119,13 @@ impl DigestEntries {
     /// Returns whether both nodes accept each other.
     fn hear(&mut self, peer: NodeId, heard: Heard, status: &Status) -> bool {
         let (Heard { mut greeting, turn, connection }, now_ms) = (heard, self.now * self.tick_ms);
+        let (controllers, view) = self.view();
+        if !controllers.floor.admits(&view, peer, greeting.level) {
+            // The peer may remember this start, and would then ask for votes, or send entries.
+            connection.cancel();
+            return false;
+        }
+
         self.starts.trim(&status.membership);
         // A stray copy of the peer may know a stray copy of this node. Its word does not count.
         let is_stray = self.starts.of(peer) != Some(greeting.start)

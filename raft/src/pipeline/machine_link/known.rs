@@ -8,7 +8,6 @@ use bytes::Bytes;
 use prost::Message as _;
 use protocol::client::SubmitError;
 use protocol::compat::{Capabilities, MachineRequest, Worded};
-use protocol::internal::EDITIONS_LEVEL;
 use protocol::internal::orders::{Answer, Order, Piece};
 use protocol::machine::agenda::Agenda;
 use protocol::machine::calls::Call;
@@ -129,7 +128,7 @@ impl KnownMachine {
 
     /// Lets its tables end the attempts at effects that have limits. Waits at most for `limit`.
     pub(crate) async fn interrupt_effects(&self, limit: Duration) {
-        let takes_it = self.can.has_tables && self.can.level >= Some(EDITIONS_LEVEL);
+        let takes_it = self.can.has_tables;
         if let Some((client, boot)) = self.connection.as_ref().filter(|_| takes_it) {
             let piece = Piece::of(&Order::InterruptEffects(true).into_bytes(), 0, *boot);
             drop(

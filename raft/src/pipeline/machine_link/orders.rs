@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message as _;
 use protocol::compat::{Capabilities, MachineRequest};
-use protocol::internal::WORKFLOWS_LEVEL;
 use protocol::internal::orders::{Answer, Order, Piece};
 use protocol::machine::calls::Call;
 use protocol::machine::{AccessError, CommandResult, QueryError, StateMachineServiceClient};
@@ -28,7 +27,7 @@ pub(super) async fn report_attempts(
     can: Capabilities,
     events: mpsc::Sender<LinkEvent>,
 ) -> Result<Infallible, Down> {
-    if !can.has_tables || can.level < Some(WORKFLOWS_LEVEL) {
+    if !can.has_tables {
         return std::future::pending().await;
     }
     let mut count = 0;

@@ -430,8 +430,6 @@ async fn trial_without_a_snapshot_is_refused_as_recorded() {
         snapshot_requests: mpsc::channel(1).0,
         status: watch::channel(CommitsStatus { machine, ..CommitsStatus::default() }).1,
         stage: mpsc::channel(1).0,
-        note_passed: Arc::new(|_| Ok(())),
-        passed: watch::Sender::new(None),
         own,
     };
     tokio::select! {

@@ -2,7 +2,6 @@
 //! which version must run, take this node past a switch, and try the version of changed files.
 
 use std::convert::Infallible;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +13,6 @@ use protocol::machine::{
     self as contract, Attach, AttachError, CONTRACT_VERSION, CommandResult, PROGRAM_TYPE, Query,
     StateMachineServiceClient,
 };
-use protocol::task::spawn_blocking;
 use protocol::wire::{ConnectError, Connection, Endpoint, MAX_DEADLINE};
 use tarpc::client::RpcError;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -28,7 +26,7 @@ use crate::consensus::SnapshotMeta;
 pub use crate::control::{OwnFiles, Trial};
 use crate::deadline;
 use crate::pipeline::ask;
-use crate::pipeline::digest_commits::{CommitsStatus, Passed};
+use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::ExtraEvent;
 use crate::snapshots::storage::StoredSnapshot;
 
@@ -72,9 +70,6 @@ pub(crate) enum TrialError {
     Call(#[from] RpcError),
 }
 
-/// Stores the switch that the tables have passed. Blocks.
-pub(crate) type NotePassed = Arc<dyn Fn(Passed) -> io::Result<()> + Send + Sync>;
-
 /// What the tasks use.
 pub(crate) struct VersionLink {
     /// Endpoint of the state machine.
@@ -85,9 +80,6 @@ pub(crate) struct VersionLink {
     pub(crate) snapshot_requests: mpsc::Sender<oneshot::Sender<Worded<StoredSnapshot>>>,
     pub(crate) status: watch::Receiver<CommitsStatus>,
     pub(crate) stage: mpsc::Sender<ExtraEvent>,
-    pub(crate) note_passed: NotePassed,
-    /// What the data directory says.
-    pub(crate) passed: watch::Sender<Option<Passed>>,
     /// `None` while `state-machine` keeps no versions, or does not run.
     pub(crate) own: watch::Sender<Option<OwnFiles>>,
 }
@@ -101,7 +93,6 @@ impl VersionLink {
         tokio::select! {
             never = self.follow(&socket) => never,
             never = self.pass_switches() => never,
-            never = self.save_after_switches() => never,
             never = self.try_offers(&socket) => never,
         }
     }
@@ -171,53 +162,12 @@ impl VersionLink {
         loop {
             self.until(|now| now.versions.needed.is_some()).await;
             self.as_soon_as(|now| now.versions.needs_snapshot).await;
-            let has_worked = match ask(&self.stage, ExtraEvent::AskSwitch).await.flatten() {
-                Some(passed) => self.pass(passed).await,
-                // The task that takes snapshots reports a failure.
-                None => self.take_snapshot().await.is_ok(),
-            };
-            if has_worked {
+            // The task that takes snapshots reports a failure.
+            if self.take_snapshot().await.is_ok() {
                 backoff.reset();
                 sleep(INTERVAL).await;
             } else {
                 sleep(backoff.next()).await;
-            }
-        }
-    }
-
-    async fn pass(&self, passed: Passed) -> bool {
-        let note = Arc::clone(&self.note_passed);
-        if let Err(error) =
-            spawn_blocking(move || note(passed)).await.unwrap_or_else(|it| Err(it.into()))
-        {
-            tracing::warn!(%error, "cannot note the switch; retrying");
-            return false;
-        }
-        self.passed.send_replace(Some(passed));
-        self.stage.send(ExtraEvent::SwitchNoted(passed)).await.is_ok()
-    }
-
-    /// Until a snapshot follows a switch, a new node would need the old version.
-    async fn save_after_switches(&self) -> Infallible {
-        let (mut backoff, mut noted) =
-            (Backoff::new(MIN_BACKOFF, MAX_BACKOFF), self.passed.subscribe());
-        loop {
-            let saved = || (self.newest_snapshot)().map(|it| it.meta.last.index);
-            let unsaved = || self.passed.borrow().filter(|it| Some(it.entry) > saved());
-            if unsaved().is_none() {
-                backoff.reset();
-                // `self` has the sender.
-                drop(noted.changed().await);
-                continue;
-            }
-            // The commands that have waited come first.
-            sleep(backoff.next()).await;
-            self.until(|now| {
-                now.is_attached() && unsaved().is_none_or(|it| now.applied >= it.entry)
-            })
-            .await;
-            if unsaved().is_some() {
-                drop(self.take_snapshot().await);
             }
         }
     }

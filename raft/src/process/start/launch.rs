@@ -23,7 +23,7 @@ use crate::peer::leaving::Leaver;
 use crate::peer::peer_search::{Introductions, PeerSearch};
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::{Receiver, Senders, SendersContext};
-use crate::pipeline::digest_commits::{CommitsStatus, Passed};
+use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent, ExtraEvent};
 use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::pipeline::machine_link::versions::VersionLink;
@@ -31,7 +31,7 @@ use crate::pipeline::machine_link::{self, RaftIdentity, notices};
 use crate::pipeline::snapshot_capture::Snapshotter;
 use crate::process::last_snapshot::{Ending, LastSnapshot};
 use crate::process::tasks::PipelineTask;
-use crate::process::{RunMode, Spawner, alarms, bootstrap, passed, quota, results, wait_for_stop};
+use crate::process::{RunMode, Spawner, alarms, bootstrap, quota, results, wait_for_stop};
 use crate::settings::{Config, Discovery};
 use crate::wal::Writer;
 
@@ -193,12 +193,7 @@ impl Launch {
     }
 
     /// The tasks that talk to the state machine.
-    pub(super) fn machine_link(
-        &mut self,
-        ends: MachineEnds,
-        passed: Option<Passed>,
-        has_empty_log: bool,
-    ) {
+    pub(super) fn machine_link(&mut self, ends: MachineEnds, has_empty_log: bool) {
         let Parts { config, node, common, local_snapshots, .. } = &self.parts;
 
         // The link must see the real status, also during a replay.
@@ -206,7 +201,6 @@ impl Launch {
         self.tasks.spawn(feed_machine(
             config.state_machine.clone(),
             common.extra_events.clone(),
-            passed,
             shared,
             has_empty_log.then(|| common.committed.clone()),
             local_snapshots.clone(),
@@ -350,7 +344,6 @@ async fn find_peers(
 async fn feed_machine(
     machine: Endpoint,
     stage: mpsc::Sender<ExtraEvent>,
-    passed: Option<Passed>,
     Shared { node, inbox, snapshot_requests, commits: status, .. }: Shared,
     first_commit: Option<watch::Receiver<Index>>,
     local_snapshots: LocalSnapshots,
@@ -376,8 +369,6 @@ async fn feed_machine(
         snapshot_requests,
         status,
         stage,
-        note_passed: passed::writer(Arc::clone(&node)),
-        passed: watch::Sender::new(passed),
         own,
     };
 

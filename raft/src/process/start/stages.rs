@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use crate::consensus::{self, Index, Raft, Restored};
+use crate::control::LoggedLevel;
 use crate::in_ticks;
 use crate::membership::autopilot::{self, Autopilot, Policy};
 use crate::membership::node::Node;
@@ -29,6 +30,7 @@ pub(super) struct Memory {
     /// Whether the state may have wrong results.
     pub(super) is_doubted: bool,
     pub(super) holds_level: Arc<AtomicBool>,
+    pub(super) logged_level: LoggedLevel,
     /// Whether the node first applies the entries that `--load` has copied.
     pub(super) is_loading: bool,
 }
@@ -40,8 +42,16 @@ pub(super) fn build(
     memory: Memory,
     etcd_url: Option<String>,
 ) -> DigestEntries {
-    let Memory { restored, session_table, starts, passed, is_doubted, holds_level, is_loading } =
-        memory;
+    let Memory {
+        restored,
+        session_table,
+        starts,
+        passed,
+        is_doubted,
+        holds_level,
+        logged_level,
+        is_loading,
+    } = memory;
     let ticks = |time| in_ticks(time, config.tick);
     let log_time_ms = session_table.as_ref().map_or(0, SessionTable::time_ms);
 
@@ -61,7 +71,8 @@ pub(super) fn build(
     entries.handle_extra(ExtraEvent::HasArchiver(std::env::var_os(ARCHIVER_VARIABLE).is_some()));
     entries
         .with_level_hold(holds_level)
-        .with_first_command_delayed(true)
+        .with_logged_level(logged_level)
+        .awaiting_machine()
         .with_memory(starts, start_over::differences(&config.data_dir))
         .with_ports(in_ms(config.request_timeout), etcd_url)
         .after_time(log_time_ms)

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use protocol::client::log::name_of;
 use protocol::internal::brakes::Pause;
 use protocol::internal::orders::{Batch, Cause, Order, PausedSince, Ran};
+use protocol::level::FLOOR;
 use protocol::machine::MAX_PROGRAM_BATCH_COMMANDS;
 use protocol::machine::entries::{EntryBlobBuilder, EntryHeader};
 
@@ -146,11 +147,13 @@ impl Runner {
         if early_in.is_some() && !may_run_early(sessions, &entries[0]) {
             return None;
         }
-        let (level, mut blob, mut runs) = (sessions.level_at(first), EntryBlobBuilder::new(), 0);
-        blob.name_level(level);
+        let mut blob = EntryBlobBuilder::new();
+        let mut runs = 0;
+        // An entry of an earlier level runs by the present rules. Nobody has its answer, and its writes name their level.
+        assert!(sessions.level() >= FLOOR, "nothing runs before the level has reached the floor");
+        blob.name_level(sessions.level());
         let (seen, mut function) = (sessions.last_index().max(first), None);
-        let belongs = |index| index <= seen && sessions.level_at(index) == level;
-        for Entry { id, payload } in entries.iter().take_while(|it| belongs(it.id.index)) {
+        for Entry { id, payload } in entries.iter().take_while(|it| it.id.index <= seen) {
             let payload =
                 if let Payload::Command(payload) = payload { Some(payload) } else { None };
             let command = payload.and_then(Command::decode);

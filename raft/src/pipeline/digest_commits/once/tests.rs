@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use protocol::client::Outcome;
-use protocol::internal::RESULTS_LEVEL;
 use protocol::internal::orders::{Answer, Ran, Repeated, Run};
+use protocol::level::FLOOR;
 use protocol::machine::{CommandResult, PROGRAM_TYPE};
 use tokio::sync::oneshot;
 
@@ -19,7 +19,7 @@ fn attached(stage: DigestCommits) -> DigestCommits {
 }
 
 fn attached_at(mut stage: DigestCommits, applied: LogId) -> DigestCommits {
-    let (name, version) = (PROGRAM_TYPE.to_owned(), format!("1+level.{RESULTS_LEVEL}+tables"));
+    let (name, version) = (PROGRAM_TYPE.to_owned(), format!("1+level.{FLOOR}+tables"));
     stage.on_link_event(MachineEvent::Attached { attachment: 1, applied, name, version }.into());
     stage.begin_feeding(applied);
     stage
@@ -57,10 +57,8 @@ fn commit(stage: &mut DigestCommits, payload: Bytes) -> usize {
 /// Entries 3 and 4 are commands without a result.
 fn with_two_commands() -> DigestCommits {
     let mut stage = attached(DigestCommits::new(Index(1), None));
-    let begin = [
-        command(Kind::Level, Command::level_body(RESULTS_LEVEL)),
-        Tagged::ResultsBegin {}.encode(),
-    ];
+    let begin =
+        [command(Kind::Level, Command::level_body(FLOOR)), Tagged::ResultsBegin {}.encode()];
     for payload in begin.into_iter().chain(["a", "b"].map(|it| command(Kind::Apply, it.into()))) {
         commit(&mut stage, payload);
     }
