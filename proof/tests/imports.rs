@@ -47,7 +47,8 @@ const ROOMS_OF_API: &str = "client_access connection_limits inbound identity lim
                             operator rpc http etcd";
 
 /// The rooms of `state-machine/src/tables`, from the ground to the top.
-const ROOMS_OF_TABLES: &str = "sql import schema work reads storage entries tools sources";
+const ROOMS_OF_TABLES: &str =
+    "sql import schema work reads storage entries=old_levels tools sources";
 
 /// For each module, those that it names. A module is its path without `.rs`.
 type Imports = BTreeMap<PathBuf, BTreeSet<PathBuf>>;

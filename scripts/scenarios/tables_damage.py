@@ -2,8 +2,7 @@
 """Flips bits, and swaps and zeroes pages, in the tables, their WAL and their snapshots, under load.
 
 Leaders and followers get that in turn, while they run, after a kill, and after a clean stop. Fails if a client
-gets a wrong value, or if a copy without damage is rebuilt. With --earlier, the cluster begins with that
-release, and is first upgraded node by node; its tables must get checksums, and keep their rows and rowids.
+gets a wrong value, or if a copy without damage is rebuilt.
 """
 
 import argparse
@@ -12,7 +11,6 @@ import itertools
 import json
 import random
 import shutil
-import sqlite3
 import sys
 import time
 from pathlib import Path
@@ -41,7 +39,6 @@ def count():
     return sql("SELECT sum(cents), count(*), sum(length(note)) FROM accounts")[0]
 
 while line :='''
-ROWS = "SELECT rowid, name, note FROM accounts"
 
 
 def harm(file: Path, kind: str, size: int) -> None:
@@ -72,7 +69,7 @@ def tables_of(node: Node) -> Path:
 class Bank:
     def __init__(self, run: Run) -> None:
         self.run, self.cluster = run, Cluster(run)
-        self.paid, self.longest_wait_s = 0, 0.0
+        self.paid = 0
         self.wrong: list[str] = []
         example = (REPOSITORY / "examples/python/tables_without_library.py").read_text()
         program = run.root / "bank/bank.py"
@@ -95,9 +92,7 @@ class Bank:
     def pay(self) -> None:
         """There is one client, so it knows each answer."""
         for number in turns(self.run, 0.02):
-            began = time.monotonic()
             answers = [self.ask("call/add", str(number), name=f"a{random.randrange(ACCOUNTS)}")]
-            self.longest_wait_s = max(self.longest_wait_s, time.monotonic() - began)
             answers.append(self.ask("query/count"))
             self.paid += 1
             if answers != [[self.paid, ACCOUNTS, 120 * ACCOUNTS]] * 2 and not self.run.ended.is_set():
@@ -116,30 +111,6 @@ class Bank:
 
     def compare(self) -> None:
         until("the copies are equal", lambda: "All 3" in self.cluster.leader().command("compare"))
-
-    def upgrade(self, present: str) -> None:
-        def rows() -> bytes:
-            return self.cluster.leader().post("query", f"outrigger.sql {json.dumps({'sql': ROWS})}")
-
-        before = [tuple(it) for it in json.loads(until("the rows are read", rows))["rows"]]
-        self.run.given.outrigger = present
-        for node in self.cluster.nodes:
-            if any(tables_of(it).read_bytes()[20] for it in self.cluster.nodes):
-                fail("tables have checksums, although a node of the earlier release runs")
-            self.restart(node)
-            self.cluster.make_leader(node)
-            self.proceeds()
-        self.longest_wait_s = 0
-        logs = [it.disk.with_suffix(".log") for it in self.cluster.nodes]
-        until("all tables have checksums", lambda: all("now have checksums" in it.read_text() for it in logs))
-        self.proceeds()
-        self.run.say(f"converted; a command has waited {self.longest_wait_s:.2f} s at most")
-        for node in self.cluster.nodes:
-            with contextlib.closing(sqlite3.connect(f"file:{tables_of(node)}?mode=ro", uri=True)) as plain:
-                if plain.execute(ROWS).fetchall() != before:
-                    fail(f"{node.name} has other rows or rowids")
-        self.compare()
-        self.run.say(f"SQLite {sqlite3.sqlite_version} reads the same {len(before)} rows and rowids on each node")
 
     def suffer(self, target: str, kind: str, role: str, state: str) -> None:
         leader = self.cluster.leader()
@@ -181,15 +152,10 @@ class Bank:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("cases", type=int)
-    parser.add_argument("--earlier", help="the program of a release without checksums")
     with begin(parser, "tables-damage") as run:
-        given, present = run.given, run.given.outrigger
-        given.outrigger = given.earlier or present
         bank = Bank(run)
         run.thread(bank.pay)
         bank.proceeds()
-        if given.earlier:
-            bank.upgrade(present)
         # Afterwards, the pages are in the file, and not only in the WAL.
         for node in bank.cluster.nodes:
             bank.restart(node)
@@ -200,12 +166,12 @@ def main() -> None:
         # A clean stop leaves no WAL.
         cases = [it for it in cases if (it[0], it[3]) != ("WAL", "stopped")]
         random.shuffle(cases)
-        for case in itertools.islice(itertools.cycle(cases), given.cases):
+        for case in itertools.islice(itertools.cycle(cases), run.given.cases):
             bank.suffer(*case)
         for log in run.root.glob("node*.log"):
             if any(it in log.read_text() for it in ("gives another result", "differed from", "starts over")):
                 fail(f"a copy has differed: see {log}")
-        print(f"{given.cases} cases; all {bank.paid} payments had the right answers")
+        print(f"{run.given.cases} cases; all {bank.paid} payments had the right answers")
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@
 use std::any::Any;
 
 use protocol::internal::orders::{Answer, Batch, Order, Ran, Unfit};
+use protocol::level::{FLOOR, Level};
 use protocol::machine::AccessError;
 use protocol::machine::entries::{BlobError, EntryBlob};
 use protocol::machine::versions::Version;
@@ -29,6 +30,9 @@ pub enum OrderError {
     /// The state machine is of another kind.
     #[error("this state machine has no tables")]
     NoTables,
+    /// Entries of this level can only be repeated.
+    #[error("no command runs at level {0}: this release needs level {FLOOR}")]
+    OldLevel(Level),
     /// The repetition does not begin at the next entry, which this contains.
     #[error("the next entry of the tables is {0}")]
     NotNext(u64),
@@ -58,6 +62,9 @@ pub fn obey<M: Machine, T>(
                 Ok(entries) => entries,
                 Err(invalid) => return Ok(Err(invalid.into())),
             };
+            if blob.level() < FLOOR {
+                return Ok(Err(OrderError::OldLevel(blob.level())));
+            }
             machine.follow_level(blob.level());
             let callers = blob.callers().map(|(at, name)| (first_index + at as u64, name));
             machine.follow_callers(&callers.collect());

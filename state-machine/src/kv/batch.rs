@@ -10,9 +10,9 @@ use std::ops::Bound::{Excluded, Included};
 
 use bytes::Bytes;
 use protocol::etcd::Refusal;
-use protocol::level::Level;
 
 use super::engine::Changes;
+use super::old_levels::Semantics;
 use super::own::{self, Ledger};
 use super::reader::{Reader, Span, Values};
 use super::stored::{self, Record};
@@ -54,8 +54,8 @@ pub(super) struct Batch<'a> {
     pub(super) changes: BTreeMap<Bytes, Option<Record>>,
     /// Index of the current entry.
     pub(super) index: u64,
-    /// The level of the cluster at that entry. It chooses the rules.
-    pub(super) level: Level,
+    /// Of the level of the cluster at that entry.
+    pub(super) semantics: Semantics,
     /// Size of the values that the current entry has appended to. An entry over the limit is
     /// refused.
     pub(super) appended_bytes: usize,
@@ -98,7 +98,7 @@ impl<'a> Batch<'a> {
             engine,
             changes: BTreeMap::new(),
             index: engine.index(),
-            level: 0,
+            semantics: Semantics::present(),
             appended_bytes: 0,
             copied_bytes: 0,
             has_history: false,

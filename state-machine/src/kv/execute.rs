@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
-use protocol::etcd::{self, Refusal};
+use protocol::etcd::Refusal;
 use protocol::kv::command::{
     CasResult, Command, HOLDS, MAX_APPENDED_BYTES, MAX_TTL_MS, TransactionResult,
     encode_cas_result, encode_check, encode_transaction, encode_value, encode_versioned,
-    max_value_bytes,
 };
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
@@ -33,8 +32,6 @@ pub(super) fn query<E: Engine>(
         Ok(command) if command.verb().is_query => Batch::new(engine).execute(command)?,
         Ok(Command::Etcd(request)) if request.is_query() => {
             let mut batch = Batch::open(engine)?;
-            // No copy repeats a query, so it has the newest rules.
-            batch.level = protocol::level::KNOWN;
             return Ok((batch.execute_etcd(&request)?, batch.has_missed.get()));
         }
         Ok(_) => refused("this command cannot be a query: submit it"),
@@ -78,14 +75,14 @@ impl Batch<'_> {
         command: Command,
         entry: &Entry,
     ) -> Result<CommandResult, MachineError> {
-        let most = max_value_bytes(self.level);
+        let most = self.semantics.max_value_bytes;
         let bytes = if entry.command.len() > most { command.most_value_bytes() } else { 0 };
         if bytes > most && !matches!(command, Command::Etcd(_)) {
             return Ok(refused(&format!(
                 "the value has {bytes} bytes, more than the limit of {most}"
             )));
         }
-        if command.level_of_verbs() >= etcd::LEVEL {
+        if super::old_levels::begins_history(&command) {
             self.begin_history()?;
             self.note_time(&entry.header);
         }
@@ -190,7 +187,7 @@ impl Batch<'_> {
         let (index, present) =
             self.get(&key)?.map(|found| (found.index, found.value)).unwrap_or_default();
         let bytes = present.len() + value.len();
-        let most = max_value_bytes(self.level);
+        let most = self.semantics.max_value_bytes;
         if bytes > most {
             return Ok(refused(&format!(
                 "APPEND: the value would have {bytes} bytes; up to {most} are possible"

@@ -7,7 +7,6 @@ use protocol::etcd::messages::{KeyValue, LeaseGrantRequest};
 use protocol::etcd::{MAX_TTL_S, Refusal};
 use protocol::kv::command::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use protocol::kv::purpose::text;
-use protocol::level;
 
 use super::batch::{Batch, Stop};
 use super::dump::DumpReader;
@@ -44,7 +43,7 @@ pub fn import(
 ) -> Result<Box<dyn Read + Send>, MachineError> {
     let empty = MemoryEngine::new();
     let mut batch = Batch::new(&empty);
-    (batch.index, batch.level) = (revision, level::RETENTION);
+    batch.index = revision;
     batch.begin_history()?;
     batch.ledger.began_empty_at = 0;
     let mut header = Entry::with_command(Bytes::new()).header;

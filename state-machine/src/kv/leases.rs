@@ -13,7 +13,6 @@ use protocol::etcd::messages::{
     LeaseGrantRequest, LeaseLeasesResponse, LeaseResponse, LeaseStatus, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 };
-use protocol::level;
 use protocol::machine::agenda::Event;
 use protocol::machine::entries::EntryHeader;
 use serde::{Deserialize, Serialize};
@@ -262,7 +261,7 @@ impl Batch<'_> {
         Ok(answer)
     }
 
-    /// As in etcd, the lease that ends first comes first. Below level 8, the order is that of the ids.
+    /// As in etcd, the lease that ends first comes first.
     pub(super) fn leases(&self) -> Result<LeaseLeasesResponse, Stop> {
         let mut leases = Vec::new();
         for pair in self.own_records(&own::key(own::LEASES, &[], &[]), own::KIND_BYTES) {
@@ -273,7 +272,7 @@ impl Batch<'_> {
                 leases.push((self.deadline_ms(&own::decode(&record.value)?), id.cast_signed()));
             }
         }
-        if self.level >= level::SOUND_TABLES {
+        if self.semantics.lists_leases_by_end {
             leases.sort_by_key(|(deadline_ms, _)| *deadline_ms);
         }
         let leases = leases.into_iter().map(|(_, id)| LeaseStatus { id }).collect();

@@ -22,6 +22,7 @@ mod inquiries;
 mod leases;
 mod list;
 mod memory;
+mod old_levels;
 mod outlines;
 mod own;
 mod ranges;
@@ -169,7 +170,7 @@ impl<E: Engine> Machine for Kv<E> {
             applied = LogId { term: entry.header.term, index: applied.index + 1 };
             // The host skips results over its limit. This loop drops them earlier to save memory:
             // many short commands can have large answers.
-            batch.level = self.level;
+            batch.semantics = old_levels::Semantics::of(self.level);
             let result = batch.run(entry, applied.index)?;
             let left_bytes = room_bytes.checked_sub(result_bytes(&result));
             room_bytes = left_bytes.unwrap_or(room_bytes);

@@ -6,7 +6,6 @@
 
 use protocol::etcd::Refusal;
 use protocol::etcd::inquiry::{self, DEFAULT_HISTORY_BYTES};
-use protocol::level;
 use protocol::machine::agenda::Event;
 
 use super::batch::{Batch, KEY_WEIGHT_BYTES, Stop};
@@ -35,7 +34,7 @@ impl Retention {
 impl Batch<'_> {
     /// Gives the history the form of the current level. No command can take this back.
     pub(super) fn follow_level(&mut self) -> Result<(), MachineError> {
-        if !self.has_history || self.level < level::RETENTION || self.ledger.retention.is_some() {
+        if !self.has_history || !self.semantics.has_retention || self.ledger.retention.is_some() {
             return Ok(());
         }
         let Ledger { first_revision, deleted_revision, term_began_ms, .. } = self.ledger;
@@ -59,7 +58,7 @@ impl Batch<'_> {
 
     /// Takes the limit that an event names.
     pub(super) fn set_limit(&mut self, event: &Event) -> Result<(), MachineError> {
-        if self.level >= level::RETENTION && event.history_bytes.is_some() {
+        if self.semantics.has_retention && event.history_bytes.is_some() {
             self.begin_history()?;
         }
         if let Some(Retention { limit_bytes, .. }) = &mut self.ledger.retention {

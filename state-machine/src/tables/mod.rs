@@ -8,13 +8,15 @@
 //!            the log ─▶ repeat ─────────────────────▲
 //! ```
 //!
-//! The code has nine rooms. A room imports only from the rooms below it, and its `mod.rs` lists its files.
+//! The code has ten rooms. A room imports only from the rooms below it, except that `entries` and `old_levels`
+//! see each other. The `mod.rs` of a room lists its files.
 //!
 //! | room | content |
 //! |---|---|
 //! | `sources` | outside of a node: the files that `outrigger import` reads, and the past rows for `bring-back` |
 //! | `tools` | outside of a node: the tests of a program, and exports |
 //! | `entries` | `Tables`, which applies the entries of the log |
+//! | `old_levels` | what only stored data of earlier releases needs |
 //! | `storage` | the file: its formats, syncs, snapshots and restores, and the search for damage |
 //! | `reads` | what other threads read, on connections of their own |
 //! | `work` | one call of the program; timers, effects, workflows and idempotency keys, as rows |
@@ -26,6 +28,7 @@
 
 mod entries;
 mod import;
+mod old_levels;
 mod reads;
 mod schema;
 pub mod sources;
@@ -37,7 +40,8 @@ mod tools;
 mod work;
 
 pub use self::entries::note_trial;
-pub(crate) use self::entries::{Fault, Tables, Terms, has_time};
+pub(crate) use self::entries::{Tables, Terms};
+pub(crate) use self::old_levels::batch::{Fault, has_time};
 pub use self::reads::queries::WARNINGS_QUERY;
 pub(crate) use self::reads::{Database, Reader, query_failed, unavailable};
 pub(crate) use self::schema::editions::KNOWN as EDITION;
@@ -53,5 +57,5 @@ pub use self::tools::logged::{Logged, PlannedEffect};
 pub(crate) use self::tools::simulation;
 pub(crate) use self::work::{
     Broken, EffectTerms, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run,
-    Said, even_null, numbers::Ending, request,
+    Said, even_null, long_result, numbers::Ending, request,
 };

@@ -8,6 +8,7 @@ mod lists;
 mod merging;
 mod migrating;
 mod observing;
+mod old_levels;
 mod ordinary;
 mod running_once;
 mod statements;
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
+use protocol::internal::orders::{Cause, EntryWrites, Ran, Repetition, Setback};
 use protocol::level::{self, Level};
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
 use protocol::machine::calls::Trace;
@@ -118,13 +120,60 @@ impl Node {
         Self { tables, time_ms: NOON_MS, directory }
     }
 
-    fn batch(&mut self, commands: &[String]) -> Result<Vec<String>, Fault> {
+    /// Returns a node whose entries are of an earlier release, and run on each copy.
+    fn at_old_level(level: Level) -> Self {
+        let mut node = Self::new();
+        node.tables.note_level(level);
+        node
+    }
+
+    fn entries(&self, commands: &[String]) -> Vec<Entry> {
         let mut entries: Vec<_> =
             commands.iter().map(|it| Entry::with_command(it.clone())).collect();
         for entry in &mut entries {
             entry.header.time_ms = self.time_ms;
         }
-        Ok(self.tables.apply(&Script, &entries)?.iter().map(text).collect())
+        entries
+    }
+
+    /// Does what the only node of a cluster does. Work that breaks the program is given up at its first setback.
+    fn apply(&mut self, rules: &dyn Rules, mut entries: &[Entry]) -> Result<Vec<String>, Fault> {
+        if self.tables.level < level::FLOOR {
+            return Ok(self.tables.apply(rules, entries)?.iter().map(text).collect());
+        }
+
+        let mut results = Vec::new();
+        let mut given_up = Vec::<Setback>::new();
+        while !entries.is_empty() {
+            let terms = Terms {
+                rules,
+                given_up: &given_up,
+                budget: Duration::MAX,
+                free_bytes: None,
+                elapsed: &Duration::default,
+                wants_deeds: false,
+            };
+            let ran = self.tables.run_once(terms, entries).map_err(Fault::Machine)?.0;
+            let count = ran.last_index - self.tables.applied().index;
+            if count > 0 {
+                assert_eq!(running_once::commit(self, &ran), None);
+            }
+            results.extend(running_once::results(&ran));
+            entries = &entries[usize::try_from(count).unwrap()..];
+
+            match ran.setback {
+                Some(setback) if setback.cause() == Cause::Migrations => {
+                    return Err(Fault::Migration { entry: setback.entry, reason: setback.reason });
+                }
+                setback => given_up.extend(setback),
+            }
+            assert!(given_up.len() < 10, "{given_up:?}");
+        }
+        Ok(results)
+    }
+
+    fn batch(&mut self, commands: &[String]) -> Result<Vec<String>, Fault> {
+        self.apply(&Script, &self.entries(commands))
     }
 
     fn run(&mut self, asks: Value) -> String {
@@ -132,7 +181,7 @@ impl Node {
     }
 
     fn event(&mut self, event: &Event) -> Result<(), Fault> {
-        self.tables.apply(&Script, &[Entry::with_event(event, self.time_ms)]).map(drop)
+        self.apply(&Script, &[Entry::with_event(event, self.time_ms)]).map(drop)
     }
 
     fn query(&self, query: &str) -> String {
@@ -223,10 +272,12 @@ fn bad_statement_gets_a_clear_error_and_changes_nothing() {
 
 #[test]
 fn refused_command_leaves_no_row_and_its_batch_goes_on() {
-    let (mut node, insert) = (Node::new(), |value| format!("INSERT INTO t (v) VALUES ({value})"));
-    let calls = [json!([insert(1)]), json!([insert(2), insert(1)]), json!([insert(3)])];
-    assert!(node.batch(&calls.map(call)).unwrap()[1].contains("UNIQUE"));
-    assert_eq!(node.values(), "[[1],[3]]");
+    for mut node in [Node::new(), Node::at_old_level(level::SOUND_TABLES)] {
+        let insert = |value| format!("INSERT INTO t (v) VALUES ({value})");
+        let calls = [json!([insert(1)]), json!([insert(2), insert(1)]), json!([insert(3)])];
+        assert!(node.batch(&calls.map(call)).unwrap()[1].contains("UNIQUE"));
+        assert_eq!(node.values(), "[[1],[3]]");
+    }
 }
 
 #[test]
@@ -252,7 +303,7 @@ fn largest_rowid_is_refused_also_if_only_autoincrement_has_seen_it() {
 /// Found by review.
 #[test]
 fn refusal_that_has_ended_a_batch_is_forgotten_with_that_batch() {
-    let mut node = Node::new();
+    let mut node = Node::at_old_level(level::SOUND_TABLES);
     let insert = call(json!(["INSERT OR ROLLBACK INTO t (v) VALUES (1)"]));
     node.batch(&[insert.clone(), insert.clone(), call(json!(["raise"]))]).unwrap_err();
     assert_eq!(node.batch(&[call(json!([])), insert]).unwrap()[1], "[]");
@@ -284,7 +335,7 @@ fn values_come_back_exactly() {
 /// Copies of all releases must get these.
 #[test]
 fn time_and_random_numbers_come_from_the_entry() {
-    let mut node = Node::new();
+    let mut node = Node::at_old_level(level::SOUND_TABLES);
     node.time_ms += 250;
     let times = "SELECT CURRENT_TIMESTAMP, date(), time('NOW', '+1 hour'), unixepoch('subsec'), strftime('%f'), \
                  timediff(CAST('now' AS BLOB), '2026-01-01'), date('2020-02-28', '+1 day'), entry_index()";
@@ -308,7 +359,7 @@ fn time_and_random_numbers_come_from_the_entry() {
 
 #[test]
 fn failure_in_a_command_undoes_its_batch_and_names_its_entry() {
-    let mut node = Node::new();
+    let mut node = Node::at_old_level(level::SOUND_TABLES);
     node.event(&Event::default()).unwrap();
     node.tables.limit = Duration::from_millis(50);
     let endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) INSERT INTO t (v) SELECT i FROM n WHERE i = 0";
@@ -379,7 +430,12 @@ fn timer(after_ms: u64, asks: &[&str]) -> Value {
 
 #[test]
 fn each_timer_stands_alone_and_one_that_fails_is_kept() {
+    [level::SOUND_TABLES, level::KNOWN].into_iter().for_each(fire_timers_of_which_some_fail);
+}
+
+fn fire_timers_of_which_some_fail(level: Level) {
     let mut node = Node::new();
+    node.tables.note_level(level);
     let [one, two, three] =
         [1, 2, 3].map(|it| format!("INSERT OR ROLLBACK INTO t (v) VALUES ({it})"));
     let asks = [&[&*one][..], &[&two, "raise"], &[&two, &one], &["hang"], &[&three], &[&two]];
@@ -388,7 +444,8 @@ fn each_timer_stands_alone_and_one_that_fails_is_kept() {
     node.run(json!([timer(0, &[&two]), "SELEC"]));
     assert_eq!(node.tables.agenda().wake_at_ms, Some(NOON_MS + 5));
     node.time_ms += 5;
-    for _ in 0..2 {
+    // Where each copy runs the timers, only the second hang counts.
+    for _ in (0..2).filter(|_| level < level::FLOOR) {
         assert!(matches!(node.event(&Event::default()), Err(Fault::Program { .. })), "it restarts");
     }
     node.event(&Event::default()).unwrap();
@@ -510,8 +567,6 @@ fn two_trials_share_one_copy_and_see_only_their_own_changes() {
     use std::os::unix::fs::MetadataExt;
 
     let mut node = Node::new();
-    node.tables.note_level(level::KNOWN);
-    node.tables.convert_if_due().unwrap();
     node.run(json!(["INSERT INTO t VALUES (1, zeroblob(3e6)), (2, 'kept')"]));
     let snapshot = bytes(node.tables.storage.snapshot());
     let [mut first, mut second] = [(); 2].map(|()| Node::new());
@@ -592,7 +647,7 @@ fn trial_needs_room_for_its_copies() {
 
 #[test]
 fn full_disk_is_no_result() {
-    let mut node = Node::new();
+    let mut node = Node::at_old_level(level::SOUND_TABLES);
     node.run(json!([]));
     node.tables.sql.db.pragma_update(None, "max_page_count", 1).unwrap();
     let fault = node.batch(&[call(json!(["INSERT INTO t (v) VALUES (zeroblob(99999))"]))]);
@@ -602,7 +657,7 @@ fn full_disk_is_no_result() {
 #[test]
 fn trace_shows_what_was_written() {
     let [first, second] = [19, 7].map(|fee| {
-        let mut node = Node::new();
+        let mut node = Node::at_old_level(level::SOUND_TABLES);
         node.run(json!([{"sql": "INSERT INTO t (v) VALUES (?)", "values": [fee]}]));
         node.tables.take_traces()
     });
@@ -637,7 +692,7 @@ proptest! {
     ) {
         let commands: Vec<_> = commands.into_iter().map(|asks| call(asks.into())).collect();
         let [alone, together] = [1, size].map(|size| {
-            let mut node = Node::new();
+            let mut node = Node::at_old_level(level::SOUND_TABLES);
             let results: Vec<_> = commands.chunks(size).flat_map(|it| node.batch(it).unwrap()).collect();
             (results, node.tables.take_traces(), node.checksum())
         });

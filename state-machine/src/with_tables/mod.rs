@@ -165,7 +165,6 @@ impl<L: Launcher> Machine for WithTables<L> {
 
     fn check(&mut self) -> Result<Option<Duration>, MachineError> {
         self.tables.storage.check()?;
-        self.tables.convert_if_due()?;
         if self.alone.is_some() {
             return self.look_for_program().map(Some);
         }
@@ -188,7 +187,6 @@ impl<L: Launcher> Machine for WithTables<L> {
         if !self.is_running() || self.alone.is_some() && entries.iter().any(tables::has_time) {
             return Err(not_running());
         }
-        self.tables.convert_if_due()?;
         let applied = self.tables.apply(&self.program, entries);
         let results = applied.map_err(|fault| self.note_fault(fault))?;
         self.program.passed(self.tables.applied().index);
@@ -262,7 +260,6 @@ impl<L: Launcher> Machine for WithTables<L> {
 
     fn notify(&mut self, notice: &Notice) -> Result<(), MachineError> {
         if let Notice::Leader { here, leader, .. } = notice {
-            self.tables.storage.conversion.leads = *here;
             // As long as nobody leads, this node may be elected again, and then its attempts count.
             if let Some(shared) =
                 self.setup.shared_effects.as_ref().filter(|_| !here && leader.is_some())

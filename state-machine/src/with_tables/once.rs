@@ -54,7 +54,6 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
     }
 
     fn repeat(&mut self, repetition: &Repetition) -> Result<Repeated, MachineError> {
-        self.tables.convert_if_due()?;
         self.tables.repeat(repetition)
     }
 

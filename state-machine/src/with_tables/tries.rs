@@ -12,11 +12,9 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use protocol::internal::functions::Kind;
-use protocol::machine::agenda::MAX_EFFECT_BYTES;
 use protocol::machine::versions::Version;
 use tokio::sync::watch;
 
-use crate::host::RESULT_TOO_LONG;
 use crate::machine::{Attempt, Effect, Position, failed_attempt};
 use crate::program::job::{Ended, Job, Limits, Reach, Stop};
 use crate::program::performer::no_performer;
@@ -101,18 +99,11 @@ impl Ending {
     }
 
     fn judge(&self, result: String) -> Attempt {
-        if self.terms.level.is_none() && result.len() >= MAX_EFFECT_BYTES {
-            return Attempt::GivenUp(RESULT_TOO_LONG.to_owned());
-        }
-        self.terms
-            .long_result(&result)
+        tables::long_result(result.as_bytes())
             .map_or(Attempt::Done(result), |why| self.without_result(&why))
     }
 
     fn without_result(&self, why: &str) -> Attempt {
-        if self.terms.level.is_none() {
-            return Attempt::GivenUp(why.to_owned());
-        }
         if !self.terms.has_reader {
             return Attempt::Done("null".to_owned());
         }
@@ -174,7 +165,7 @@ impl Tries {
         }
         terms.is_last_try &= !count.has_happened;
         let (end, ended) = mpsc::sync_channel(1);
-        let (level, without_edition) = (terms.level, terms.without_edition);
+        let without_edition = terms.without_edition;
         let ending = Ending {
             tries: Arc::clone(&tries),
             unusable: Arc::clone(&count.unusable.1),
@@ -207,7 +198,7 @@ impl Tries {
                 attempt: number,
                 owner,
                 version,
-                level,
+                level: Some(tables.present_level()),
                 without_edition,
                 stop,
                 finish,

@@ -9,10 +9,9 @@ mod selected;
 mod wake;
 
 use protocol::client::NO_ROOM;
+use protocol::internal::NOT_APPLIED;
 use protocol::internal::brakes::PAUSED;
 use protocol::internal::edits::Edit;
-use protocol::internal::{EDITIONS_LEVEL, NOT_APPLIED, ORIGINS_LEVEL, WORKFLOWS_LEVEL};
-use protocol::level::{Level, SOUND_TABLES};
 use protocol::machine::failure::{RAISED, at_entries, one_line};
 use protocol::machine::tables::{Invocation, Refusal, SQL_QUERY};
 use protocol::machine::timers::Work;
@@ -24,8 +23,9 @@ use self::wake::Budget;
 use super::Tables;
 use crate::machine::{Agenda, CommandResult, Entry, EntryKind, Event, Position};
 use crate::mishaps::FAILURES_PER_ENTRY;
+use crate::tables::old_levels::own_tables::{self, FirstRun};
 use crate::tables::schema::{editions, schedules};
-use crate::tables::sql::{CONSTRAINT, Failure, Journal, Secret, Sql};
+use crate::tables::sql::{CONSTRAINT, Failure, Journal, OwnTables, Secret, Semantics, Sql};
 use crate::tables::work::edits::{self, Script};
 use crate::tables::work::leaps::{self, Moment};
 use crate::tables::work::workflows::{self, Agent};
@@ -39,7 +39,7 @@ const TIMERS_PER_ENTRY: usize = 1000;
 
 /// What differs between a leader that runs an entry for all, and a copy that runs it for itself.
 /// `place` is the number of a run in its entry.
-pub(super) trait Manner {
+pub(crate) trait Manner {
     /// Why the entry has no result.
     type Stop: From<rusqlite::Error>;
 
@@ -81,20 +81,20 @@ pub(super) trait Manner {
 }
 
 /// What the entries of a batch have done to the agenda.
-pub(super) struct Plans {
-    pub(super) wake_at_ms: Option<u64>,
+pub(crate) struct Plans {
+    pub(crate) wake_at_ms: Option<u64>,
     /// Whether the timers or effects have changed.
-    pub(super) have_changed: bool,
+    pub(crate) have_changed: bool,
 }
 
 impl Plans {
-    pub(super) fn of(agenda: &Agenda) -> Self {
+    pub(crate) fn of(agenda: &Agenda) -> Self {
         Self { wake_at_ms: agenda.wake_at_ms, have_changed: false }
     }
 }
 
 /// The entry that is being applied.
-pub(super) struct Step<'a, M> {
+pub(crate) struct Step<'a, M> {
     tables: &'a mut Tables,
     manner: &'a mut M,
     plans: &'a mut Plans,
@@ -121,7 +121,7 @@ pub(super) struct Step<'a, M> {
 }
 
 impl<'a, M: Manner> Step<'a, M> {
-    pub(super) fn new(
+    pub(crate) fn new(
         tables: &'a mut Tables,
         manner: &'a mut M,
         plans: &'a mut Plans,
@@ -151,13 +151,11 @@ impl<'a, M: Manner> Step<'a, M> {
     }
 
     /// Returns the result, and a checksum of the writes.
-    pub(super) fn apply(mut self, entry: &Entry) -> Result<(CommandResult, u64), M::Stop> {
+    pub(crate) fn apply(mut self, entry: &Entry) -> Result<(CommandResult, u64), M::Stop> {
         let edit = Edit::decode(&entry.command).filter(|_| entry.header.kind == EntryKind::Skip);
         let event = entry.event();
-        if self.tables.level >= WORKFLOWS_LEVEL && !self.tables.sql.has_workflows() {
-            workflows::begin(&self.tables.sql, self.tables.cluster, self.tables.proofs.version)?;
-        }
-        if self.tables.level >= EDITIONS_LEVEL {
+        self.fit_own_tables()?;
+        if !self.tables.sql.has_first_schema() {
             self.follow_facts()?;
             self.follow_pauses(edit.as_ref())?;
         }
@@ -204,25 +202,31 @@ impl<'a, M: Manner> Step<'a, M> {
         Ok((result, self.writes.digest()))
     }
 
+    /// Afterwards the node's own tables have the first schema or the present one.
+    fn fit_own_tables(&self) -> rusqlite::Result<()> {
+        let Tables { sql, cluster, level, declaration, proofs, .. } = &*self.tables;
+        let needed = own_tables::for_entry_at(*level).expect("no entry runs at another level");
+        if needed == OwnTables::First || sql.has_present_schema() {
+            return Ok(());
+        }
+        let run =
+            FirstRun { index: self.index, cluster: *cluster, version: proofs.version, declaration };
+        own_tables::widen(sql, &run)
+    }
+
     /// Notes the edition of the program, and whether effects are held.
     fn follow_facts(&self) -> rusqlite::Result<()> {
-        let Tables { sql, level, declaration, holds_effects, time_ms: last_ms, .. } = &*self.tables;
+        let Tables { sql, holds_effects, time_ms: last_ms, .. } = &*self.tables;
 
         // Both rarely change, and each statement here costs each command.
         let is_admitted = self.tables.is_admitted();
         let unchanged = "SELECT 1 FROM outrigger_facts WHERE (edition NOT NULL) = ? AND (held_ms IS NOT NULL) = ?";
-        if sql.has_origins() && sql.own(unchanged)?.exists((is_admitted, holds_effects))? {
+        if sql.own(unchanged)?.exists((is_admitted, holds_effects))? {
             return Ok(());
         }
 
         editions::follow(sql, is_admitted)?;
-        if *level >= ORIGINS_LEVEL && !sql.has_origins() {
-            origins::begin(sql, self.index, declaration)?;
-        }
-        if sql.has_origins() {
-            pauses::follow_hold(sql, *holds_effects, *last_ms, self.time_ms)?;
-        }
-        Ok(())
+        pauses::follow_hold(sql, *holds_effects, *last_ms, self.time_ms)
     }
 
     /// Only the batch says what is paused: the log may have paused a function again after the `resume` in this entry.
@@ -239,7 +243,7 @@ impl<'a, M: Manner> Step<'a, M> {
     }
 
     fn is_paused(&self, name: &str) -> bool {
-        self.tables.sql.has_editions() && self.tables.paused.iter().any(|it| it == name)
+        self.tables.paused.iter().any(|it| it == name)
     }
 
     /// Returns the pause that a timer or an outcome must wait for.
@@ -273,10 +277,9 @@ impl<'a, M: Manner> Step<'a, M> {
 
     /// Returns a run of this entry, without a caller or work.
     fn new_run<'r>(&self, kind: Kind, name: &'r str, args: &'r RawValue) -> Run<'r> {
-        // Nodes of lower levels name none.
-        let level: Option<Level> = Some(self.tables.level).filter(|it| *it >= SOUND_TABLES);
+        let level = self.tables.level;
         Run {
-            level,
+            level: Semantics::of(level).names_level.then_some(level),
             origins: self.origins.clone(),
             ..Run::new(kind, name, args, (self.index, self.time_ms))
         }
@@ -312,13 +315,13 @@ impl<'a, M: Manner> Step<'a, M> {
             End::Failed(text) if text.starts_with(NO_ROOM) => {
                 return Ok(CommandResult::Refused(text.into()));
             }
-            End::Failed(text) if self.has_timed_out && self.tables.sql.has_editions() => {
+            End::Failed(text) if self.has_timed_out => {
                 life_ms = keys::TIMEOUT_LIFE_MS;
                 not_applied(&run, &one_line(&text))
             }
             End::Failed(text) => return Ok(not_applied(&run, &one_line(&text))),
         };
-        if !self.is_overloaded || self.tables.level < SOUND_TABLES {
+        if !self.is_overloaded || !Semantics::of(self.tables.level).forgets_overloads {
             keys::store(&self.tables.sql, &command, caller, (self.time_ms, life_ms), &result)?;
         }
         Ok(result)
@@ -457,9 +460,9 @@ impl<'a, M: Manner> Step<'a, M> {
         let sql = &self.tables.sql;
         // Only a leader that runs an entry for all may use what it alone knows.
         let runs_once = sql.journal.borrow().is_some();
-        if sql.has_origins() && runs_once && self.tables.database().numbers.is_exhausted(at) {
+        if runs_once && self.tables.database().numbers.is_exhausted(at) {
             given_up::note(sql, at, error, self.time_ms)
-        } else if is_dropped && sql.has_editions() {
+        } else if is_dropped && !sql.has_first_schema() {
             self.free_untried_key(at).map(drop)
         } else {
             Ok(())
@@ -474,7 +477,7 @@ impl<'a, M: Manner> Step<'a, M> {
     fn run_task(&mut self, mut task: Task) -> Result<bool, M::Stop> {
         if task.workflow.is_some() {
             return self.wake_by_task(task);
-        } else if self.tables.sql.has_origins() && self.is_of_removed_schedule(&task) {
+        } else if !self.tables.sql.has_first_schema() && self.is_of_removed_schedule(&task) {
             return Ok(false);
         } else if let Some(pause) = self.pause_of(&task)? {
             return Ok(task.hold(&self.tables.sql, &pause, self.time_ms).map(|()| false)?);
@@ -562,7 +565,7 @@ impl<'a, M: Manner> Step<'a, M> {
 }
 
 /// Returns what operators are told about work that has failed.
-pub(super) fn kept(work: &Work) -> String {
+pub(crate) fn kept(work: &Work) -> String {
     one_line(&format!("{} has failed and is kept: {}", work.name(), work.error_text()))
 }
 

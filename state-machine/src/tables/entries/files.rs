@@ -1,18 +1,18 @@
-//! Syncs the tables, and lets them go on in another file: after a restore, a purge or a conversion.
+//! Syncs the tables, and lets them go on in another file: after a restore or a purge.
 
 use std::io;
 use std::path::Path;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
 
-use protocol::{internal::RESULTS_LEVEL, level::Level};
+use protocol::level::Level;
 use rusqlite::Connection;
 
 use super::{Admission, Tables};
 use crate::files::sync_directory;
 use crate::machine::{LogId, MachineError, RestoreFailure};
+use crate::tables::old_levels::pages;
 use crate::tables::schema::{editions, migrations};
-use crate::tables::sql::{Sql, failure};
+use crate::tables::sql::{Semantics, Sql, failure};
 use crate::tables::storage::{OPENING, file::store_position};
 use crate::tables::work;
 
@@ -24,8 +24,6 @@ impl Tables {
         self.applied = LogId { term: term.cast_unsigned(), index: index.cast_unsigned() };
         self.time_ms = time_ms.cast_unsigned();
         self.storage.is_purged = false;
-        // Until a batch names its level, only checksums prove that the cluster has the new rules.
-        self.database().has_old_rules.store(!self.storage.has_checksums(), Ordering::Relaxed);
         self.admission = Admission::of(&self.sql.db)?;
         self.sql.note_schema()?;
         self.database().note_schema();
@@ -88,23 +86,6 @@ impl Tables {
     /// Takes the level that the next batch names.
     pub(crate) fn note_level(&mut self, level: Level) {
         self.level = level;
-        self.storage.note_level(level, self.time_ms == 0);
-    }
-
-    /// Call it between two batches.
-    pub(crate) fn convert_if_due(&mut self) -> Result<(), MachineError> {
-        if !self.storage.must_convert(self.time_ms == 0) {
-            return Ok(());
-        }
-        self.undo().map_err(failure("giving the tables checksums"))?;
-        let began = Instant::now();
-        let Some(new) = self.storage.converted(&self.sql)? else { return Ok(()) };
-        self.replace_file(&new)?;
-        if self.time_ms > 0 {
-            self.storage.wants_snapshot.set(true);
-            tracing::info!(took_ms = began.elapsed().as_millis(), "the tables now have checksums");
-        }
-        Ok(())
     }
 
     /// The inner error has left the tables as they were.
@@ -120,6 +101,9 @@ impl Tables {
 
     pub(crate) fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
         let prepared = self.storage.received()?.and_then(|it| self.prepare(&it, applied));
+        let prepared = prepared.and_then(|is_behind| {
+            pages::add_checksums(&self.storage.restored()).map(|()| is_behind)
+        });
         let prepared = prepared.inspect_err(|_| self.storage.abandon_restore());
         let is_behind = prepared.map_err(|error| match error {
             MachineError::Storage { .. } => RestoreFailure::CannotStore(error),
@@ -129,7 +113,6 @@ impl Tables {
             MachineError::Program(_) => error.into(),
         })?;
         self.undo().map_err(failure("restoring the tables"))?;
-        self.storage.conversion.forget();
         self.replace_file(&self.storage.restored())?;
         self.is_behind = is_behind;
         self.stuck.clear();
@@ -147,7 +130,7 @@ impl Tables {
         let pending =
             migrations::Pending::of(sql, &self.declaration, self.checked_migrations.unchecked())?;
         // The log has them, and before them perhaps the repair of the data at which they would fail now.
-        if is_scratch || self.level < RESULTS_LEVEL {
+        if is_scratch || !Semantics::of(self.level).logs_writes {
             pending.try_out(time_ms)?;
         }
         // A node finds this out at the first entry of the version, when commands wait.

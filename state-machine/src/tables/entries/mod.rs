@@ -5,16 +5,14 @@
 //! | `entry` | what one entry does: due timers, and then its event or its command |
 //! | `once` | the leader runs entries in a transaction that stays open |
 //! | `repeat` | each copy executes the statements that an entry has written, without the program |
-//! | `batch` | before results have begun: each copy runs the entries, in one transaction |
 //! | `admission` | tables that have run without the edition call no program |
 //! | `deeds` | what an entry has done, for a dry run |
 //! | `proof` | replays the workflows that wait, in a trial and at a switch |
 //! | `files` | syncs, and how the tables go on in another file |
 
 mod admission;
-mod batch;
 mod deeds;
-mod entry;
+pub(super) mod entry;
 mod files;
 mod once;
 mod proof;
@@ -23,23 +21,23 @@ mod repeat;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, atomic::Ordering};
+use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::internal::orders::PausedSince;
-use protocol::level::{self, Level};
+use protocol::level::{self, FLOOR, Level};
 use protocol::machine::calls::Trace;
 use protocol::machine::timers::{Listing, Selection};
 
 use self::admission::Admission;
-pub(crate) use self::batch::{Fault, has_time};
 pub(crate) use self::once::Terms;
 use self::proof::Proofs;
 pub use self::proof::note_trial;
+use super::old_levels::pages;
 use super::reads::Database;
 use super::schema::{CheckedMigrations, Declaration, migrations, schedules};
 use super::sql::{Sql, disk, failure};
-use super::storage::{OPENING, Storage};
+use super::storage::{OPENING, Storage, file};
 use super::work::numbers::Remembered;
 use super::work::origins::Paused;
 use super::work::{self, EffectTerms, given_up, workflows};
@@ -51,20 +49,20 @@ pub(crate) struct Tables {
     pub(super) sql: Sql,
     pub(crate) storage: Storage,
     pub(super) declaration: Arc<Declaration>,
-    cluster: u128,
+    pub(super) cluster: u128,
     /// Time for one call of the program.
     pub(super) limit: Duration,
-    applied: LogId,
+    pub(super) applied: LogId,
     /// Of the last entry that had one.
     pub(super) time_ms: u64,
     /// Whether the program has a migration that the tables lack.
-    is_behind: bool,
+    pub(super) is_behind: bool,
     pub(crate) proofs: Proofs,
     admission: Admission,
     /// The time of the last edit that the node has run itself.
     edited_ms: Option<u64>,
     pub(crate) checked_migrations: CheckedMigrations,
-    agenda: Agenda,
+    pub(super) agenda: Agenda,
     /// Whether failed work causes a warning in the agenda, as a trial expects.
     pub(crate) warns: bool,
     /// Of the next entries.
@@ -81,12 +79,12 @@ pub(crate) struct Tables {
     pub(crate) effect_edits: u64,
     /// Of the next entries. It is that of this build until a batch names one, as in trials and tests.
     pub(crate) level: Level,
-    mishaps: Mishaps,
+    pub(super) mishaps: Mishaps,
     /// Work that has not ended in time, by entry and number. After the second time, it has its error.
-    stuck: BTreeMap<(u64, u64), Option<String>>,
-    traces: Cell<Vec<Trace>>,
+    pub(super) stuck: BTreeMap<(u64, u64), Option<String>>,
+    pub(super) traces: Cell<Vec<Trace>>,
     /// What the leader has run, until the log says whether it counts.
-    uncommitted: Option<repeat::Uncommitted>,
+    pub(super) uncommitted: Option<repeat::Uncommitted>,
 }
 
 impl Tables {
@@ -96,7 +94,12 @@ impl Tables {
         cluster: u128,
         limit: Duration,
     ) -> Result<Self, MachineError> {
-        let (storage, sql) = Storage::open(directory)?;
+        let path = file::find_or_create(directory)?;
+        if let Some(new) = pages::with_checksums(&path)? {
+            file::replace_by(&new).map_err(MachineError::storage(OPENING))?;
+        }
+
+        let (storage, sql) = Storage::open(path)?;
         let mut tables = Self {
             sql,
             storage,
@@ -152,7 +155,7 @@ impl Tables {
     }
 
     /// Rolls back what is not committed. Call it before anything else than a run uses the writer.
-    fn undo(&mut self) -> rusqlite::Result<()> {
+    pub(super) fn undo(&mut self) -> rusqlite::Result<()> {
         self.uncommitted = None;
         // The transaction may have had migrations, also one that SQLite has ended.
         self.sql.roll_back().and_then(|()| self.sql.note_schema())
@@ -182,9 +185,12 @@ impl Tables {
     }
 
     pub(super) fn follow_level(&self) {
-        let has_old_rules = self.level < level::SOUND_TABLES;
         self.sql.level.set(self.level);
-        self.database().has_old_rules.store(has_old_rules, Ordering::Relaxed);
+    }
+
+    /// Returns the level for calls of the program that belong to no entry. An old level is over before they count.
+    pub(crate) fn present_level(&self) -> Level {
+        self.level.max(FLOOR)
     }
 
     pub(crate) fn free_bytes(&self) -> Option<u64> {
@@ -250,16 +256,14 @@ impl Tables {
         number: u32,
         now_ms: u64,
     ) -> Result<EffectTerms, MachineError> {
-        self.committed(|it| {
-            work::terms_of_effect((it, &self.sql, self.level), at, (number, now_ms))
-        })
-        .map_err(failure("reading an effect"))
+        self.committed(|sql| work::terms_of_effect(sql, at, number, now_ms))
+            .map_err(failure("reading an effect"))
     }
 
     /// After an error, their next attempt finds out that they are withdrawn.
     pub(crate) fn withdrawn_effects(&self) -> Vec<Position> {
         let read = || self.committed(work::withdrawn_effects).ok();
-        self.sql.has_workflows().then(read).flatten().unwrap_or_default()
+        (!self.sql.has_first_schema()).then(read).flatten().unwrap_or_default()
     }
 
     pub(crate) fn visit_work(&self, visit: &mut work::Visitor<'_>) -> Result<(), MachineError> {

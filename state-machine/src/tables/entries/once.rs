@@ -10,6 +10,7 @@ use std::time::Duration;
 use prost::Message;
 use protocol::client::NO_ROOM;
 use protocol::internal::orders::{self, Cause, Setback};
+use protocol::level::FLOOR;
 use protocol::machine::failure::one_line;
 use protocol::machine::timers::Work;
 
@@ -72,6 +73,8 @@ impl Tables {
         terms: Terms<'_>,
         entries: &[Entry],
     ) -> Result<(orders::Ran, Option<String>), MachineError> {
+        assert!(self.level >= FLOOR, "the entries of older levels are only repeated");
+
         let mut once = Once {
             terms,
             done: Uncommitted::default(),

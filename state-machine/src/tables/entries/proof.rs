@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
-use protocol::internal::{WORKFLOWS_LEVEL, proof::Proof};
+use protocol::internal::proof::Proof;
 use protocol::machine::versions::Version;
 use rusqlite::{OptionalExtension, params};
 use serde::{Deserialize, Serialize};
@@ -77,7 +77,7 @@ impl Proofs {
     /// Call it when the program or the tables were exchanged, and while `is_other_version` holds.
     pub(super) fn look(&mut self, sql: &Sql) -> rusqlite::Result<()> {
         (self.is_other_version, self.is_due) = match self.version {
-            Some(version) if sql.has_workflows() => {
+            Some(version) if !sql.has_first_schema() => {
                 let select = "SELECT version IS NOT ?, EXISTS (SELECT 1 FROM outrigger_workflows WHERE state = 'running') FROM outrigger_facts";
                 let (is_other, has_some): (bool, bool) =
                     sql.own(select)?.query_one([version.to_string()], |row| row.try_into())?;
@@ -111,7 +111,7 @@ impl Tables {
         (index, time_ms): (u64, u64),
     ) -> Result<Option<String>, Unproven> {
         let Some(version) =
-            self.proofs.version.filter(|_| self.sql.has_workflows()).map(|it| it.to_string())
+            self.proofs.version.filter(|_| !self.sql.has_first_schema()).map(|it| it.to_string())
         else {
             return Ok(None);
         };
@@ -128,15 +128,14 @@ impl Tables {
             if may_refuse && let Some(unfit) = self.first_unfit(rules, &self.declaration, first)? {
                 return Ok(Some(unfit));
             }
-            if self.sql.has_editions() {
-                keys::forget_timeouts(&self.sql, time_ms)?;
-                (!may_refuse)
-                    .then(|| workflows::plan_proofs(&self.sql, index, time_ms))
-                    .transpose()?;
+            keys::forget_timeouts(&self.sql, time_ms)?;
+            if !may_refuse {
+                workflows::plan_proofs(&self.sql, index, time_ms)?;
             }
         }
         let update = "UPDATE outrigger_facts SET version = ?1 WHERE version IS NOT ?1";
-        if self.sql.change(update, params![version])? > 0 && self.sql.has_origins() {
+        // Older tables note the switch when this entry widens them.
+        if self.sql.change(update, params![version])? > 0 && self.sql.has_present_schema() {
             origins::note_switch(&self.sql, index)?;
         }
         Ok(None)
@@ -177,7 +176,8 @@ impl Tables {
                     .query_one(params![moved, id], |row| Ok((number_at(row, 0)?, row.get(1)?)))
                     .optional()
             };
-            let Some(after) = self.sql.has_workflows().then(read).transpose()?.flatten() else {
+            let found = if self.sql.has_first_schema() { None } else { read()? };
+            let Some(after) = found else {
                 proof.is_complete = true;
                 break;
             };
@@ -200,7 +200,7 @@ impl Tables {
         let run = Run {
             work: Some(id),
             proof: Some(&messages),
-            level: Some(WORKFLOWS_LEVEL.max(self.level)),
+            level: Some(self.present_level()),
             workflow: Some(workflow),
             ..Run::new(Kind::Workflow, name, args, (self.applied.index, self.time_ms))
         };

@@ -17,12 +17,13 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Tables;
 use crate::machine::{LogId, MachineError};
 use crate::tables::import;
+use crate::tables::old_levels::own_tables;
 use crate::tables::schema::migrations;
 use crate::tables::sql::{
     Counters, Failure, Mode, Secret, Sql, Statement, Writes, checksum_of, drawn_key, failure, live,
 };
 use crate::tables::storage::file::store_position;
-use crate::tables::work::{self, edits, origins, workflows};
+use crate::tables::work::{self, edits};
 
 const DOING: &str = "writing the tables";
 /// The timers of an entry stop after one limit, and then the last of them and the command have one each.
@@ -30,7 +31,7 @@ const LIMITS_OF_ENTRY: u32 = 4;
 
 /// The entries that the leader has run, and what follows if their result counts.
 #[derive(Default)]
-pub(super) struct Uncommitted {
+pub(crate) struct Uncommitted {
     /// Each entry with its writes.
     pub(super) writes: Vec<(u64, Bytes)>,
     pub(super) changes: Changes,
@@ -241,15 +242,7 @@ pub(super) fn execute(
             outcome => outcome?,
         }
     }
-    if writes.adds_workflows {
-        workflows::add_tables(sql)?;
-    }
-    if writes.adds_editions {
-        crate::tables::schema::editions::add_columns(sql)?;
-    }
-    if writes.adds_origins {
-        origins::add_tables(sql)?;
-    }
+    own_tables::repeat(sql, writes)?;
     for (number, statement) in (1..).zip(&writes.statements) {
         prepare(statement.key.as_deref(), statement.caller.as_deref());
         sql.set_counters(Counters { last_rowid: statement.last_rowid, changes: statement.changes });

@@ -33,8 +33,6 @@ pub(crate) struct Database {
     pub(super) damage: OnceLock<String>,
     /// For `outrigger check`: whether rows without `ORDER BY` come in reverse.
     pub(super) reverses_rows: AtomicBool,
-    /// Whether the last batch was below [`protocol::level::SOUND_TABLES`]. Queries follow the rules of commands.
-    pub(super) has_old_rules: AtomicBool,
     readers: wal::Readers,
     /// Each snapshot, comparison and cursor has a clone while it reads.
     pub(super) copying: Arc<()>,

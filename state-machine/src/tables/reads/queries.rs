@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use prost::Message;
 use protocol::internal::SCRATCH_VARIABLE;
 use protocol::internal::live::{Reading, WATCHED};
-use protocol::level;
 use protocol::machine::MAX_RESULT_BYTES;
 use protocol::machine::failure::one_line;
 use protocol::machine::tables::{
@@ -161,8 +160,6 @@ impl Reader {
         let reading = self.database.begin_read(&sql)?;
         let ran = loop {
             let before = *locked(schemas);
-            let has_old_rules = self.database.has_old_rules.load(Ordering::Relaxed);
-            sql.level.set(if has_old_rules { level::SOUND_TABLES - 1 } else { level::KNOWN });
             sql.order("BEGIN")?;
             let seen =
                 "SELECT entry, (SELECT count(*) FROM outrigger_migrations) FROM outrigger_position";

@@ -28,22 +28,12 @@ pub(crate) enum Claim {
     OlderRules,
 }
 
-/// Gives the tables what level 13 needs, and notes the edition if they are admitted, as writes of the present entry.
+/// Notes the edition if the tables are admitted, as a write of the present entry.
 pub(crate) fn follow(sql: &Sql, is_admitted: bool) -> Result<()> {
-    if !sql.has_editions() {
-        add_columns(sql)?;
-        if let Some(journal) = sql.journal.borrow_mut().as_mut() {
-            journal.writes.adds_editions = true;
-        }
-    }
     if is_admitted && !is_noted(&sql.db)? {
         sql.change("UPDATE outrigger_facts SET edition = ?", params![KNOWN])?;
     }
     Ok(())
-}
-
-pub(crate) fn add_columns(sql: &Sql) -> Result<()> {
-    sql.extend_own_tables(include_str!("editions.sql"))
 }
 
 /// Whether the last entry that has run had the edition.

@@ -166,7 +166,7 @@ pub(crate) fn follow(
     time_ms: u64,
 ) -> Result<()> {
     let rule = all.get(&plan.name).map(|it| &it.rule);
-    if rule.is_some() && sql.has_origins() {
+    if rule.is_some() && !sql.has_first_schema() {
         // A run that a pause holds was due, whatever the rule is now. But it belongs to the version of its rule, which may be wrong.
         let update = "UPDATE outrigger_work SET rule = ?2, \
                       origins = (SELECT version || ' ' FROM outrigger_versions WHERE first <= entry ORDER BY first DESC LIMIT 1) \

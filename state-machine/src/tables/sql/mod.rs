@@ -51,6 +51,7 @@ use self::guard::{Guard, Phase};
 pub(super) use self::guard::{Migrated, Mode, TableChanges, denial_of_joins, is_reserved};
 pub(super) use self::old_levels::Semantics;
 use self::savepoints::Savepoints;
+pub(super) use self::schema::OwnTables;
 use self::schema::Schema;
 pub(super) use self::secret::Secret;
 pub(super) use self::tokens::{code, has_word};

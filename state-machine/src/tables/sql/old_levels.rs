@@ -1,4 +1,5 @@
-//! What SQL has meant at each level. No other file of the statement layer names a level.
+//! What an entry and its SQL have meant at each level. It belongs to [`old_levels`](crate::tables::old_levels), but is here because
+//! every room asks for it. No other file of the tables names an old level.
 //!
 //! New entries have [`Semantics::PRESENT`], and so has all that only reads. Older semantics serve two kinds of stored entries:
 //!
@@ -9,7 +10,7 @@
 
 use protocol::level::{self, Level};
 
-/// The rules of SQL that have changed with a level. Each is true for new entries.
+/// The rules that have changed with a level. Each is true for new entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Semantics {
@@ -25,6 +26,13 @@ pub(crate) struct Semantics {
     pub(crate) checks_migrations: bool,
     /// A migration can be longer than a row, because the tables keep its summary.
     pub(crate) summarizes_long_migrations: bool,
+    /// The program is told the level of each run.
+    pub(crate) names_level: bool,
+    /// An idempotency key does not keep a refusal for a backlog.
+    pub(crate) forgets_overloads: bool,
+
+    /// The leader runs a command for all, and its writes are in the log. A library may then blame its machine for an error.
+    pub(crate) logs_writes: bool,
 
     /// Searches, savepoints, counters, the functions of mathematics and decimals, and migrations as other tools write them.
     pub(crate) is_ordinary: bool,
@@ -59,6 +67,10 @@ impl Semantics {
             compares_keys_exactly: level >= 8,
             checks_migrations: level >= 8,
             summarizes_long_migrations: level >= 8,
+            names_level: level >= 8,
+            forgets_overloads: level >= 8,
+
+            logs_writes: level >= 9,
 
             is_ordinary: level >= 10,
 

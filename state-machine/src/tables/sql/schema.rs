@@ -6,7 +6,6 @@ use super::{Sql, guard, tokens};
 
 /// What the schema has that needs the node's care.
 #[derive(Clone, Copy, Default)]
-#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Schema {
     /// It may have a deferred foreign key.
     defers: bool,
@@ -14,12 +13,17 @@ pub(super) struct Schema {
     pub(super) counts: bool,
     /// A trigger, a view or a default calls a function of [`counters`](super::counters).
     pub(super) asks_counters: bool,
-    /// The node's own tables are those of level 12.
-    has_workflows: bool,
-    /// They are those of level 13.
-    has_editions: bool,
-    /// They are those of level 14.
-    has_origins: bool,
+    own_tables: OwnTables,
+}
+
+/// How far the node's own tables have come on [their way](crate::tables::old_levels::own_tables).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum OwnTables {
+    #[default]
+    First,
+    WithWorkflows,
+    WithEditions,
+    Present,
 }
 
 impl Sql {
@@ -36,29 +40,34 @@ impl Sql {
         Ok(())
     }
 
-    /// Whether the node's own tables are those of level 12. Only the connection that writes knows that.
-    pub(crate) fn has_workflows(&self) -> bool {
-        self.schema.get().has_workflows
+    /// Only the connection that writes knows that.
+    pub(crate) fn own_tables(&self) -> OwnTables {
+        self.schema.get().own_tables
     }
 
-    /// Whether they are those of level 13. Only the connection that writes knows that.
-    pub(crate) fn has_editions(&self) -> bool {
-        self.schema.get().has_editions
+    /// A program runs on no other schema than this one and the present one.
+    pub(crate) fn has_first_schema(&self) -> bool {
+        self.own_tables() == OwnTables::First
     }
 
-    /// Whether they are those of level 14. Only the connection that writes knows that.
-    pub(crate) fn has_origins(&self) -> bool {
-        self.schema.get().has_origins
+    /// For what also reads tables that stand at an old entry.
+    pub(crate) fn has_present_schema(&self) -> bool {
+        self.own_tables() == OwnTables::Present
     }
 
-    /// Runs what a level adds to the node's own tables. The log cannot hold such statements, because those of a leader may change only rows.
-    pub(crate) fn extend_own_tables(&self, statements: &str) -> rusqlite::Result<()> {
-        // At a savepoint, a search writes what it has gathered, which a change of the schema would lose.
-        self.db.execute_batch(&format!("SAVEPOINT level; {statements} RELEASE level"))?;
-        self.note_schema()
+    fn find_own_tables(&self) -> rusqlite::Result<OwnTables> {
+        Ok(if self.db.table_exists(Some("main"), "outrigger_versions")? {
+            OwnTables::Present
+        } else if self.db.column_exists(Some("main"), "outrigger_facts", "edition")? {
+            OwnTables::WithEditions
+        } else if self.finds_workflows()? {
+            OwnTables::WithWorkflows
+        } else {
+            OwnTables::First
+        })
     }
 
-    /// Like [`Self::has_workflows`], for any connection.
+    /// Whether the node's own tables are past the first schema. For any connection.
     pub(crate) fn finds_workflows(&self) -> rusqlite::Result<bool> {
         self.db.table_exists(Some("main"), "outrigger_workflows")
     }
@@ -74,9 +83,7 @@ impl Sql {
                 .own("SELECT 1 FROM sqlite_schema WHERE sql LIKE '%deferred%'")?
                 .exists([])?,
             asks_counters: may_ask.iter().any(|it| tokens::calls(it, &guard::COUNTERS)),
-            has_workflows: self.finds_workflows()?,
-            has_editions: self.db.column_exists(Some("main"), "outrigger_facts", "edition")?,
-            has_origins: self.db.table_exists(Some("main"), "outrigger_versions")?,
+            own_tables: self.find_own_tables()?,
         });
         self.amounts.take();
         self.note_searches()?;

@@ -42,13 +42,13 @@ pub(crate) struct Writes {
     /// The program's tables that the statements can change, also through triggers and foreign keys.
     #[prost(string, repeated, tag = 6)]
     pub(crate) tables: Vec<String>,
-    /// Whether the node's tables [get their columns of level 12](crate::tables::work::workflows::add_tables), between the migrations and the statements.
+    /// Whether the node's tables [get their columns of level 12](crate::tables::old_levels::own_tables), between the migrations and the statements.
     #[prost(bool, tag = 7)]
     pub(crate) adds_workflows: bool,
-    /// Whether they then [get those of level 13](crate::tables::schema::editions::add_columns).
+    /// Whether they then get those of level 13.
     #[prost(bool, tag = 8)]
     pub(crate) adds_editions: bool,
-    /// Whether they then [get those of level 14](crate::tables::work::origins::add_tables).
+    /// Whether they then get those of level 14.
     #[prost(bool, tag = 9)]
     pub(crate) adds_origins: bool,
 }

@@ -14,7 +14,7 @@ use crate::tables::sql::disk::file_of;
 /// first must then load. It has no pages.
 ///
 /// # Errors
-/// The other trial has no base: its tables have no checksums, or its node runs an earlier release.
+/// The other trial has no base: it has loaded a snapshot of the first format.
 pub fn share_base(trial: &Path, other: &Path) -> io::Result<&'static [u8]> {
     let [to, from] = [trial, other].map(|it| file_of(it).with_file_name(BASE));
     fs::hard_link(from, to).map(|()| super::KIND)

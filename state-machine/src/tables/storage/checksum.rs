@@ -13,7 +13,7 @@ use crate::tables::sql::{Sql, quoted, values};
 const BUFFER_BYTES: usize = 64 * PAGE_BYTES;
 
 /// The pages of equal copies can differ. Nodes of two releases compare this, so it must never change.
-pub(super) fn of_rows(sql: &Sql) -> rusqlite::Result<u64> {
+pub(crate) fn of_rows(sql: &Sql) -> rusqlite::Result<u64> {
     let tables = "SELECT name, wr FROM pragma_table_list WHERE schema = 'main' AND type = 'table' \
                   AND name NOT IN ('sqlite_schema', 'outrigger_position', 'outrigger_keys') ORDER BY name";
     let select = |row: &Row<'_>| {
@@ -49,7 +49,7 @@ pub(super) fn of_rows(sql: &Sql) -> rusqlite::Result<u64> {
 }
 
 /// Runs `quick_check` or `integrity_check`. Only the second compares the indexes with their rows.
-pub(super) fn check_structure(db: &Connection, pragma: &str) -> rusqlite::Result<()> {
+pub(crate) fn check_structure(db: &Connection, pragma: &str) -> rusqlite::Result<()> {
     // A CHECK can depend on the time.
     db.execute_batch("PRAGMA ignore_check_constraints = ON")?;
     // A program can give a search other words to forget than it has given it to learn. That is no damage of the disk.

@@ -1,13 +1,12 @@
 //! Snapshots, restores and comparisons. Commands go on while another thread reads the tables.
 //!
 //! A snapshot is a file of SQLite, and then the byte [`KIND`]. It is a [copy of the rows](super::vacuum), with their rowids, so it has nothing
-//! that was deleted. Its pages are checked on each part of that way. Tables without checksums are copied page by page, because
-//! a copy of their rows could hide damage.
+//! that was deleted. Its pages are checked on each part of that way.
 
 use std::fs::{self, File};
 use std::io::{self, Cursor, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 
@@ -15,17 +14,15 @@ use protocol::internal::SCRATCH_VARIABLE;
 use protocol::internal::system::punch_hole;
 use protocol::large_file::{self, Paced};
 use protocol::machine::versions::LOADED_LINK;
-use rusqlite::Connection;
-use rusqlite::backup::{Backup, StepResult};
 
 use super::checksum::{self, Checked};
 use super::vacuum::{SYNC_BYTES, TEMPORARY, Temporary, Vacuum, sync_and_rest};
-use super::{Storage, base, file::create_or_check};
+use super::{Storage, base, file::check_format};
 use crate::machine::{
     Comparable, Equality, MachineError, NoSnapshot, RestoreFailure, cannot_store, no_restore,
 };
 use crate::tables::reads::Database;
-use crate::tables::sql::{Sql, failure, free_bytes, functions, is_damage};
+use crate::tables::sql::{Sql, failure, free_bytes, is_damage};
 
 /// The snapshots of programs that own their state end with other bytes.
 pub const KIND: &[u8] = b"T";
@@ -38,16 +35,13 @@ pub(crate) const DIFFERED: &str = "differed.sqlite";
 /// Setting tables aside takes two copies, and the snapshot that then replaces them takes three.
 const COPIES_FOR_REPAIR: u64 = 5;
 
-const SYNC_PAGES: i32 = 1024;
-
 type Stream = Box<dyn Read + Send>;
-type Reading = Box<dyn FnOnce(&Sql, &Database) -> rusqlite::Result<io::Result<Stream>> + Send>;
 
 /// Keeps the present state readable. Its stream is made at the first read, which is on another thread.
 #[allow(clippy::large_enum_variant, reason = "each one has a box of its own")]
 enum Pinned {
     Rows(Vacuum, Arc<Database>),
-    Waiting { sql: Sql, database: Arc<Database>, read: Reading, _copying: Arc<()> },
+    Checksum { sql: Sql, database: Arc<Database>, _copying: Arc<()> },
     Read(Stream),
 }
 
@@ -67,14 +61,13 @@ impl Read for Pinned {
                 }
                 Err(error) => Err(error.to_string()),
             },
-            Self::Waiting { sql, database, read, _copying } => {
-                let note = |error: rusqlite::Error| {
+            Self::Checksum { sql, database, _copying } => {
+                checksum::of_rows(&sql).map(stream_of).map_err(|error| {
                     if is_damage(&error) {
                         database.damage.get_or_init(|| error.to_string());
                     }
-                    Err(io::Error::other(error))
-                };
-                read(&sql, &database).unwrap_or_else(note).map_err(|it| it.to_string())
+                    error.to_string()
+                })
             }
         };
         let mut stream = stream.unwrap_or_else(|why| Box::new(Unreadable(why)));
@@ -129,67 +122,21 @@ fn keep_for_jump(copy: &Temporary, will_jump: bool, free_bytes: Option<u64>) -> 
         && fs::hard_link(&copy.path, copy.path.with_file_name(FOR_JUMP)).is_ok()
 }
 
-pub(super) fn remove_temporary(directory: &Path) {
-    for item in fs::read_dir(directory).into_iter().flatten().flatten() {
-        if item.file_name().to_string_lossy().starts_with(TEMPORARY) {
-            drop(large_file::remove(&item.path()));
-        }
-    }
-}
-
-/// Calls `between` after each [`SYNC_BYTES`].
-fn copy_pages(
-    from: &Connection,
-    to: &mut Connection,
-    between: impl Fn() -> io::Result<()>,
-) -> rusqlite::Result<()> {
-    let failure =
-        |code, text| rusqlite::Error::SqliteFailure(rusqlite::ffi::Error::new(code), text);
-    let backup = Backup::new(from, to)?;
-    loop {
-        let step = backup.step(SYNC_PAGES)?;
-        if step == StepResult::Done {
-            return Ok(());
-        } else if step != StepResult::More {
-            return Err(failure(libsqlite3_sys::SQLITE_BUSY, None));
-        }
-        between().map_err(|it| failure(libsqlite3_sys::SQLITE_IOERR, Some(it.to_string())))?;
-    }
-}
-
-/// For tables without checksums.
-fn snapshot_of_pages(sql: &Sql, database: &Database) -> rusqlite::Result<io::Result<Stream>> {
-    let temporary = match Temporary::beside(&database.path) {
-        Ok(temporary) => temporary,
-        Err(error) => return Ok(Err(error)),
-    };
-    let mut copy = Connection::open(&temporary.path)?;
-    copy.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")?;
-    copy_pages(&sql.db, &mut copy, || sync_and_rest(&temporary.file))?;
-    sql.roll_back()?;
-    copy.execute_batch("PRAGMA journal_mode = DELETE")?;
-    functions::add_pure(&copy)?;
-    // Damage must not spread to the other nodes.
-    checksum::check_structure(&copy, "quick_check")?;
-    Ok(Ok(Box::new(ReadOnce::of(&temporary).chain(KIND))))
-}
-
 fn stream_of(sum: u64) -> Stream {
     Box::new(Cursor::new(sum.to_le_bytes()))
 }
 
 impl Storage {
-    fn pin(&self, read: Reading) -> Stream {
+    fn pin_checksum(&self) -> Stream {
         let pinned = self.database.connect(None).and_then(|sql| {
             sql.db.execute_batch("BEGIN")?;
             sql.db.query_row("SELECT 1 FROM outrigger_position", [], |_| Ok(()))?;
             Ok(sql)
         });
         match pinned {
-            Ok(sql) => Box::new(Pinned::Waiting {
+            Ok(sql) => Box::new(Pinned::Checksum {
                 sql,
                 database: Arc::clone(&self.database),
-                read,
                 _copying: Arc::clone(&self.database.copying),
             }),
             Err(error) => Box::new(Unreadable(error.to_string())),
@@ -197,9 +144,6 @@ impl Storage {
     }
 
     fn pin_snapshot(&self) -> Stream {
-        if self.pages.is_none() {
-            return self.pin(Box::new(snapshot_of_pages));
-        }
         // It is that of an older snapshot, and the new copy may need its room.
         drop(fs::remove_file(self.database.path.with_file_name(FOR_JUMP)));
 
@@ -246,13 +190,7 @@ impl Storage {
     }
 
     pub(crate) fn comparable(&self) -> Comparable {
-        let saved = if self.can_convert() {
-            let examine = self.conversion.examination();
-            self.pin(Box::new(|sql, _| examine(sql).map(stream_of).map(Ok)))
-        } else {
-            self.pin(Box::new(|sql, _| checksum::of_rows(sql).map(stream_of).map(Ok)))
-        };
-        Comparable { saved, equality: Equality::Bytes }
+        Comparable { saved: self.pin_checksum(), equality: Equality::Bytes }
     }
 
     pub(crate) fn restored(&self) -> PathBuf {
@@ -297,7 +235,7 @@ impl Storage {
         let sql = Sql::existing(&self.restored()).map_err(failure(doing))?;
         sql.db.execute_batch("PRAGMA synchronous = OFF").map_err(failure(doing))?;
         // A trial checks only the pages that it reads.
-        if create_or_check(&sql, &self.restored())?.is_some() && !self.is_scratch {
+        if check_format(&sql, &self.restored())?.is_some() && !self.is_scratch {
             let file = File::open(self.restored()).map_err(MachineError::storage(doing))?;
             io::copy(&mut Checked::new(file), &mut io::sink())
                 .map_err(|error| MachineError::Damaged { doing, what: error.to_string() })?;

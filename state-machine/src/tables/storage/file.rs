@@ -5,31 +5,61 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use checked_pages::Pages;
 use rusqlite::Connection;
 
-use crate::files::sync_directory;
+use super::OPENING;
+use super::vacuum::{TEMPORARY, remove_temporary};
+use crate::files::{create_directory, sync_directory};
 use crate::machine::{LogId, MachineError};
 use crate::tables::sql::{FILE, Sql, failure};
 
 /// The formats, as `user_version`. The second has the same tables, and a checksum in each page.
-pub(super) const UNCHECKED: u32 = 1;
-pub(super) const CHECKED: u32 = 2;
+const UNCHECKED: u32 = 1;
+pub(crate) const CHECKED: u32 = 2;
 /// "Otrg".
 const APPLICATION_ID: u32 = 0x4f74_7267;
 const SCHEMA: &str = include_str!("schema.sql");
 const NEXT: &str = "next.sqlite";
 
-/// New tables have the first format, because the cluster may have nodes that know no other.
-/// Returns their pages, if these have checksums.
-pub(crate) fn create_or_check(sql: &Sql, path: &Path) -> Result<Option<Arc<Pages>>, MachineError> {
-    let doing = "opening the tables";
+/// Returns the file of the tables in this directory, after it has tidied up behind a crash.
+pub(crate) fn find_or_create(directory: &Path) -> Result<PathBuf, MachineError> {
+    create_directory(directory).map_err(MachineError::storage(OPENING))?;
+    remove_temporary(directory);
+    finish_replacement(directory).map_err(MachineError::storage(OPENING))?;
+
+    let path = directory.join(FILE);
+    let is_missing = match path.metadata() {
+        Ok(file) => file.len() == 0,
+        Err(error) if error.kind() == ErrorKind::NotFound => true,
+        Err(error) => return Err(MachineError::storage(OPENING)(error)),
+    };
+    if is_missing {
+        let new = directory.join(format!("{TEMPORARY}new"));
+        create(&new).map_err(failure(OPENING))?;
+        replace_by(&new).map_err(MachineError::storage(OPENING))?;
+    }
+    Ok(path)
+}
+
+/// Only `VACUUM INTO` can make a file whose pages have room for checksums.
+fn create(path: &Path) -> rusqlite::Result<()> {
+    let db = Connection::open_in_memory()?;
+    add_own_tables(&db)?;
+    db.pragma_update(None, "user_version", CHECKED)?;
+    db.execute("VACUUM INTO ?", [checked_pages::new_file(path)]).map(drop)
+}
+
+/// Returns the pages of a file, if these have checksums.
+pub(crate) fn check_format(sql: &Sql, path: &Path) -> Result<Option<Arc<Pages>>, MachineError> {
+    let doing = OPENING;
     let format = sql.db.pragma_query_value(None, "user_version", |row| row.get(0));
     match (format.map_err(failure(doing))?, Pages::of(path)) {
-        (0, None) => create(&sql.db).map(|()| None).map_err(failure(doing)),
+        // An earlier release has stopped before its first commit.
+        (0, None) => add_own_tables(&sql.db).map(|()| None).map_err(failure(doing)),
         (UNCHECKED, pages @ None) | (CHECKED, pages @ Some(_)) => Ok(pages),
         (format @ ..=CHECKED, _) => {
             let what = format!("the header of the file does not fit its format {format}");
@@ -41,15 +71,15 @@ pub(crate) fn create_or_check(sql: &Sql, path: &Path) -> Result<Option<Arc<Pages
     }
 }
 
-/// Adds the node's tables to a new file, or to the copy of an export.
-pub(crate) fn create(db: &Connection) -> rusqlite::Result<()> {
+/// Adds the node's tables to a file without checksums, such as the copy of an export.
+pub(crate) fn add_own_tables(db: &Connection) -> rusqlite::Result<()> {
     let pragmas =
         format!("PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {UNCHECKED}");
     db.execute_batch(&format!("BEGIN; {SCHEMA} {pragmas}; COMMIT"))
 }
 
 /// Lets a closed file in the same directory take the place of the present one, durably.
-pub(super) fn replace_by(new: &Path) -> io::Result<()> {
+pub(crate) fn replace_by(new: &Path) -> io::Result<()> {
     let directory = new.with_file_name("");
     File::open(new)?.sync_all()?;
     fs::rename(new, directory.join(NEXT))?;
@@ -57,8 +87,7 @@ pub(super) fn replace_by(new: &Path) -> io::Result<()> {
     finish_replacement(&directory)
 }
 
-/// Call it before the tables are opened.
-pub(super) fn finish_replacement(directory: &Path) -> io::Result<()> {
+fn finish_replacement(directory: &Path) -> io::Result<()> {
     if !fs::exists(directory.join(NEXT))? {
         return Ok(());
     }

@@ -2,7 +2,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `file`, `conversion` | the formats of the file, and the way from the first to the second, whose pages have checksums |
+//! | `file` | the format of the file, its creation and its replacement |
 //! | `syncs`, `checkpoints` | make the WAL of SQLite durable, and keep it short, beside the commands |
 //! | `watch` | looks for damage and for deleted files, in the background |
 //! | `copies`, `checksum` | snapshots, restores and comparisons |
@@ -11,8 +11,7 @@
 
 mod base;
 mod checkpoints;
-mod checksum;
-mod conversion;
+pub(super) mod checksum;
 mod copies;
 pub(super) mod file;
 mod purge;
@@ -22,7 +21,7 @@ mod watch;
 
 use std::cell::Cell;
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, atomic::Ordering};
 use std::thread::JoinHandle;
 
@@ -31,10 +30,9 @@ use checked_pages::Pages;
 pub use self::base::share_base;
 pub use self::copies::KIND;
 pub(super) use self::copies::cut_kind;
-use self::{conversion::Conversion, syncs::Syncer, watch::Watch};
+use self::{syncs::Syncer, watch::Watch};
 use super::reads::Database;
-use super::sql::{FILE, Sql, failure};
-use crate::files::create_directory;
+use super::sql::{Sql, failure};
 use crate::machine::MachineError;
 use crate::mutex::locked;
 
@@ -42,9 +40,7 @@ pub(super) const OPENING: &str = "opening the tables";
 
 /// The state of the file, apart from its rows. The methods that write get the connection of the writer.
 pub(crate) struct Storage {
-    /// `None` in the first format.
-    pages: Option<Arc<Pages>>,
-    pub(crate) conversion: Conversion,
+    pages: Arc<Pages>,
     watch: Option<Watch>,
     /// Reads while the writer has a transaction open.
     reader: Cell<Option<Sql>>,
@@ -54,24 +50,24 @@ pub(crate) struct Storage {
     pub(crate) is_scratch: bool,
     /// Whether the file is that of a purge, and was not restored since.
     pub(crate) is_purged: bool,
-    /// Whether a copy that begins at the newest snapshot may have to convert or migrate the tables again.
+    /// Whether a copy that begins at the newest snapshot may have to migrate the tables again.
     pub(crate) wants_snapshot: Cell<bool>,
     restoring: Option<File>,
     /// Copies the tables after they could not repeat a result.
     pub(super) aside: Option<JoinHandle<()>>,
 }
 
+fn pages_of(writer: &Sql, path: &Path) -> Result<Arc<Pages>, MachineError> {
+    let what = "the file has lost its checksums".to_owned();
+    file::check_format(writer, path)?.ok_or(MachineError::Damaged { doing: OPENING, what })
+}
+
 impl Storage {
-    /// Opens or creates the file in this directory. Also returns the writer.
-    pub(super) fn open(directory: &Path) -> Result<(Self, Sql), MachineError> {
-        create_directory(directory).map_err(MachineError::storage(OPENING))?;
-        copies::remove_temporary(directory);
-        file::finish_replacement(directory).map_err(MachineError::storage(OPENING))?;
-        let path = directory.join(FILE);
+    /// Opens a file that has checksums. Also returns the writer.
+    pub(super) fn open(path: PathBuf) -> Result<(Self, Sql), MachineError> {
         let writer = Sql::writer(&path).map_err(failure(OPENING))?;
         let storage = Self {
-            pages: file::create_or_check(&writer, &path)?,
-            conversion: Conversion::default(),
+            pages: pages_of(&writer, &path)?,
             watch: None,
             reader: Cell::default(),
             syncer: Syncer::open(&path, 0)?,
@@ -85,15 +81,11 @@ impl Storage {
         Ok((storage, writer))
     }
 
-    pub(super) fn has_checksums(&self) -> bool {
-        self.pages.is_some()
-    }
-
     /// Lets other threads make the checkpoints, and look for damage. These tables must not be scratch.
     pub(super) fn tend(&mut self, writer: &mut Sql) -> Result<(), MachineError> {
         if self.watch.is_none() {
             checkpoints::begin(writer, &self.database)?;
-            let watch = Watch::start(Arc::clone(&self.database), self.pages.clone());
+            let watch = Watch::start(Arc::clone(&self.database), Arc::clone(&self.pages));
             self.watch = Some(watch.map_err(MachineError::storage(OPENING))?);
         }
         Ok(())
@@ -113,14 +105,14 @@ impl Storage {
     /// Reports the damage that another thread has found, or its failed sync.
     pub(crate) fn check(&self) -> Result<(), MachineError> {
         self.syncer.check()?;
-        let of_pages = self.pages.as_ref().and_then(|it| it.damage()).map(ToString::to_string);
+        let of_pages = self.pages.damage().map(ToString::to_string);
         let damaged = |what| MachineError::Damaged { doing: "reading the tables", what };
         of_pages.or_else(|| self.database.damage.get().cloned()).map(damaged).map_or(Ok(()), Err)
     }
 
     /// Begins with a new syncer, because a restored state can have a lower index, and another file.
     pub(super) fn force_sync(&mut self, writer: &Sql, index: u64) -> Result<(), MachineError> {
-        let format = if self.has_checksums() { file::CHECKED } else { file::UNCHECKED };
+        let format = file::CHECKED;
         let commit = format!(
             "PRAGMA synchronous = FULL; PRAGMA user_version = {format}; PRAGMA synchronous = NORMAL"
         );
@@ -137,7 +129,7 @@ impl Storage {
         let mut open = locked(&self.database.file);
         file::replace_by(new).map_err(MachineError::storage(doing))?;
         *writer = Sql::writer(&self.database.path).map_err(failure(doing))?;
-        self.pages = file::create_or_check(writer, &self.database.path)?;
+        self.pages = pages_of(writer, &self.database.path)?;
         *open = None;
         if self.database.reverses_rows.load(Ordering::Relaxed) {
             writer.reverse_rows().map_err(failure(OPENING))?;

@@ -25,10 +25,6 @@ impl Storage {
         let differed = large_file::remove(&self.database.path.with_file_name(DIFFERED));
         if let Some(error) = differed.err().filter(|it| it.kind() != ErrorKind::NotFound) {
             return Ok(Err(error));
-        } else if self.pages.is_none() {
-            return Ok(Err(io::Error::other(
-                "its tables have no checksums yet. Run `outrigger compare` first",
-            )));
         }
         let copies = if searches::all(writer).map_err(failure(DOING))?.is_empty() { 1 } else { 2 };
         let bytes = copies * used_bytes(writer).map_err(failure(DOING))?.cast_unsigned();

@@ -42,8 +42,8 @@ pub(super) fn sync_and_rest(file: &File) -> io::Result<()> {
 }
 
 /// A new file beside the tables. Dropping it removes its name.
-pub(super) struct Temporary {
-    pub(super) path: PathBuf,
+pub(crate) struct Temporary {
+    pub(crate) path: PathBuf,
     pub(super) file: Arc<File>,
 }
 
@@ -64,6 +64,20 @@ impl Drop for Temporary {
     }
 }
 
+pub(super) fn remove_temporary(directory: &Path) {
+    for item in fs::read_dir(directory).into_iter().flatten().flatten() {
+        if item.file_name().to_string_lossy().starts_with(TEMPORARY) {
+            drop(large_file::remove(&item.path()));
+        }
+    }
+}
+
+/// Copies the rows of a file that nobody else uses.
+pub(crate) fn copy_now(sql: Sql, beside: &Path) -> Result<Temporary, MachineError> {
+    let schema = schema_of(&sql).map_err(failure(DOING))?;
+    finish(copy_rows(sql, beside, File::sync_data)?, File::sync_data, &schema)
+}
+
 /// A copy that has its moment. Dropping it ends its thread.
 pub(super) struct Vacuum {
     go: SyncSender<()>,
@@ -71,7 +85,7 @@ pub(super) struct Vacuum {
 }
 
 impl Vacuum {
-    /// Returns when the copy reads the tables as they are committed now. They must have checksums.
+    /// Returns when the copy reads the tables as they are committed now.
     /// `sync` is called for each step of the new file.
     pub(super) fn begin(
         database: &Arc<Database>,
@@ -151,7 +165,7 @@ pub(crate) fn in_steps(
 }
 
 /// Writes the rows to the empty file with this URI.
-pub(super) fn into(sql: &Sql, uri: &str) -> rusqlite::Result<()> {
+fn into(sql: &Sql, uri: &str) -> rusqlite::Result<()> {
     // A migration can have written a text in double quotes.
     sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DDL, true)?;
     // Without `secure_delete`, SQLite need not write a page that is free.
@@ -185,12 +199,12 @@ fn keep_schema(copy: &Sql, schema: &[Listed]) -> rusqlite::Result<()> {
     copy.db.execute_batch("COMMIT; PRAGMA writable_schema = RESET")
 }
 
-pub(super) fn has_counters(sql: &Sql) -> rusqlite::Result<bool> {
+fn has_counters(sql: &Sql) -> rusqlite::Result<bool> {
     sql.own("SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'")?.exists([])
 }
 
 /// `VACUUM` leaves out the table of AUTOINCREMENT if no other table needs it any more. But a comparison would miss it.
-pub(super) fn keep_counters(copy: &Sql, had_counters: bool) -> rusqlite::Result<()> {
+fn keep_counters(copy: &Sql, had_counters: bool) -> rusqlite::Result<()> {
     if !had_counters || has_counters(copy)? {
         return Ok(());
     }

@@ -31,7 +31,7 @@ pub(super) struct Watch {
 
 struct Watcher {
     database: Arc<Database>,
-    pages: Option<Arc<Pages>>,
+    pages: Arc<Pages>,
     file: Arc<File>,
     wal: (File, PathBuf),
     /// Since this round has begun.
@@ -39,7 +39,7 @@ struct Watcher {
 }
 
 impl Watch {
-    pub(super) fn start(database: Arc<Database>, pages: Option<Arc<Pages>>) -> io::Result<Self> {
+    pub(super) fn start(database: Arc<Database>, pages: Arc<Pages>) -> io::Result<Self> {
         let (file, wal) =
             (database.open_file()?, database.path.with_file_name(format!("{FILE}-wal")));
         let mut watcher =
@@ -66,7 +66,7 @@ impl Watcher {
         let (wal, wal_path) = &self.wal;
         self.database.check_name(&self.file, &self.database.path);
         self.database.check_name(wal, wal_path);
-        let Some(pages) = &self.pages else { return };
+        let pages = &self.pages;
         let (first, end) = (self.steps * STEP_PAGES, (self.steps + 1).saturating_mul(STEP_PAGES));
         // Otherwise the kernel would answer from its cache, and hide what is on the disk.
         let bytes = |pages| u64::from(pages) * PAGE_BYTES as u64;

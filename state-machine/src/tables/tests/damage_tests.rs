@@ -4,7 +4,6 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 
 use checked_pages::PAGE_BYTES;
-use protocol::level::SOUND_TABLES;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::*;
@@ -35,16 +34,12 @@ fn wait_until(what: &str, condition: impl Fn() -> bool) {
 }
 
 impl Node {
-    pub(super) fn with_checksums() -> Self {
-        let mut node = Self::open(quick_directory());
-        node.tables.note_level(SOUND_TABLES);
-        node.tables.convert_if_due().unwrap();
-        assert!(node.has_checksums());
-        node
+    pub(super) fn in_memory() -> Self {
+        Self::open(quick_directory())
     }
 
-    /// Tables of the first format, with gaps in rowids that no column holds.
-    fn of_first_format() -> Self {
+    /// Tables with gaps in rowids that no column holds.
+    fn with_gaps() -> Self {
         let mut node = Self::open(quick_directory());
         let more = "CREATE TABLE plain (a, b AS (a + 1) STORED, c AS (a * 2));
             CREATE TABLE counted (id INTEGER PRIMARY KEY AUTOINCREMENT, a CHECK (a > 0));
@@ -65,8 +60,27 @@ impl Node {
         self.tables.finish_restore(LogId { term: 3, index }).unwrap();
     }
 
-    fn has_checksums(&self) -> bool {
-        self.tables.storage.has_checksums()
+    /// Returns the directory of an earlier release that has these rows, and was killed with a change in its WAL.
+    fn in_first_format(&self) -> TempDir {
+        let directory = quick_directory();
+        let file = directory.path().join(FILE);
+        let source = self.killed();
+        let uri = format!("file:{}?reserve=0", file.display());
+        let source = Connection::open(source.path().join(FILE)).unwrap();
+        source.execute("VACUUM INTO ?", [uri]).unwrap();
+
+        let db = Connection::open(&file).unwrap();
+        let mut schema =
+            source.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'").unwrap();
+        if schema.exists([]).unwrap() {
+            // `VACUUM` leaves that table out if no other one needs it.
+            let counted =
+                "CREATE TABLE once (id INTEGER PRIMARY KEY AUTOINCREMENT); DROP TABLE once";
+            db.execute_batch(counted).unwrap();
+        }
+        db.execute_batch("PRAGMA journal_mode = WAL; PRAGMA user_version = 1").unwrap();
+        assert!(!has_checksums(&directory));
+        copy_of(&directory)
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -79,16 +93,32 @@ impl Node {
 
     /// Returns the files that a killed process leaves.
     fn killed(&self) -> TempDir {
-        let left = quick_directory();
-        for file in fs::read_dir(self.directory.path()).unwrap().map(Result::unwrap) {
-            fs::copy(file.path(), left.path().join(file.file_name())).unwrap();
-        }
-        left
+        copy_of(&self.directory)
     }
 
     fn is_damaged(&self) -> bool {
         matches!(self.tables.storage.check(), Err(MachineError::Damaged { .. }))
     }
+}
+
+fn copy_of(directory: &TempDir) -> TempDir {
+    let copy = quick_directory();
+    for file in fs::read_dir(directory.path()).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
+    }
+    copy
+}
+
+/// The header of the file says how many bytes of each page are reserved.
+fn has_checksums(directory: &TempDir) -> bool {
+    fs::read(directory.path().join(FILE)).unwrap()[20] > 0
+}
+
+/// Returns the snapshot that an earlier release has made of these tables.
+fn snapshot_of(directory: &TempDir) -> Vec<u8> {
+    let file = directory.path().join(FILE);
+    Connection::open(&file).unwrap().execute_batch("PRAGMA journal_mode = DELETE").unwrap();
+    [&fs::read(file).unwrap(), SNAPSHOT_OF_TABLES].concat()
 }
 
 fn reopen(directory: TempDir) -> Result<Node, MachineError> {
@@ -138,7 +168,7 @@ struct Victim {
 
 impl Victim {
     fn new() -> Self {
-        let (mut node, mut truth) = (Node::with_checksums(), BTreeMap::new());
+        let (mut node, mut truth) = (Node::in_memory(), BTreeMap::new());
         for step in 0..60 {
             let change = format!("UPDATE t SET v = v || 'x' WHERE id = {}", step / 2);
             let delete = format!("DELETE FROM t WHERE id = {} AND id % 5 = 0", step - 3);
@@ -175,7 +205,7 @@ impl Victim {
             answer == *truth || answer.contains("cannot read") && node.is_damaged(),
             "{answer:.99}"
         );
-        let (mut snapshot, mut other) = (Vec::new(), Node::with_checksums());
+        let (mut snapshot, mut other) = (Vec::new(), Node::in_memory());
         if node.tables.storage.snapshot().read_to_end(&mut snapshot).is_ok() {
             other.restore(&snapshot).unwrap();
             assert!(other.query(&read) == *truth, "a snapshot has spread it");
@@ -233,7 +263,7 @@ fn slow_thousand_kinds_of_damage_give_no_wrong_value() {
 /// Found from outside: 1,000,000 + 1 was 2,048,577, and that copy then replaced the two sound ones.
 #[test]
 fn flipped_bit_fails_a_query_a_command_and_a_snapshot() {
-    let mut node = Node::with_checksums();
+    let mut node = Node::in_memory();
     node.run(json!(["INSERT INTO t (v) VALUES ('balance 1000')"]));
     let Node { tables, directory, .. } = node;
     drop(tables);
@@ -249,7 +279,7 @@ fn flipped_bit_fails_a_query_a_command_and_a_snapshot() {
 /// SQLite would end the WAL at its bad frame, and lay the earlier ones over a newer file.
 #[test]
 fn wal_that_is_shorter_than_its_checkpoint_is_damage() {
-    let mut node = Node::with_checksums();
+    let mut node = Node::in_memory();
     node.run(json!(["INSERT INTO t (v) VALUES ('first')"]));
     node.run(json!([insert(9000), "INSERT INTO t (v) VALUES ('second')"]));
     node.checkpoint();
@@ -277,7 +307,7 @@ fn damage_is_found_although_nobody_reads_the_tables() {
         |node| fs::rename(node.killed().path().join(FILE), node.path(FILE)).unwrap(),
     ];
     for (number, harm) in harms.into_iter().enumerate() {
-        let mut node = Node::with_checksums();
+        let mut node = Node::in_memory();
         node.run(json!([insert(1_500_000), "INSERT INTO t (v) VALUES ('in the file')"]));
         node.checkpoint();
         node.run(json!([{"timer": "run", "after_ms": 9, "args": {"text": "in the WAL"}}]));
@@ -290,7 +320,7 @@ fn damage_is_found_although_nobody_reads_the_tables() {
 /// Large transactions write frames twice, and checkpoints beside a reader leave holes in the file.
 #[test]
 fn busy_tables_are_never_taken_for_damaged() {
-    let mut node = Node::with_checksums();
+    let mut node = Node::in_memory();
     node.tables.tend().unwrap();
     node.tables.sql.db.execute_batch("PRAGMA cache_size = 20").unwrap();
     let mut reader = None;
@@ -315,33 +345,19 @@ fn busy_tables_are_never_taken_for_damaged() {
 }
 
 #[test]
-fn tables_are_converted_after_the_level_and_a_comparison_and_keep_their_rowids() {
-    let mut node = Node::of_first_format();
-    node.tables.tend().unwrap();
-    let mut reader = Reader::new(Arc::clone(node.tables.database()), 0);
-    let mut ask = |node: &Node| {
-        let query = call(json!(["SELECT rowid, a FROM plain"]));
-        let program: (&dyn Rules, _) = (&Script, &*node.tables.declaration);
-        text(&reader.answer(program, query.as_bytes(), NOON_MS, Instant::now()).unwrap())
-    };
-    assert_eq!(ask(&node), "[[2,2],[4,4]]");
-    node.tables.note_level(SOUND_TABLES - 1);
-    let before = node.checksum();
-    node.tables.note_level(SOUND_TABLES);
-    node.tables.convert_if_due().unwrap();
-    assert!(!node.has_checksums(), "a comparison before the level does not count");
+fn tables_of_the_first_format_get_checksums_when_they_open_and_keep_their_rowids() {
+    let old = Node::with_gaps();
+    let directory = old.in_first_format();
+    // An earlier try was interrupted.
+    fs::write(directory.path().join("copy-converted"), "half of a file").unwrap();
 
-    let (running, applied) = (node.tables.storage.snapshot(), node.tables.applied());
-    assert_eq!(node.checksum(), before);
-    node.tables.convert_if_due().unwrap();
-    assert!(node.has_checksums());
-    assert_eq!((node.checksum(), node.tables.applied()), (before, applied));
+    let mut node = reopen(directory).unwrap();
+    assert!(has_checksums(&node.killed()));
+    assert_eq!((node.checksum(), node.tables.applied()), (old.checksum(), old.tables.applied()));
+
     node.run(json!(["INSERT INTO plain VALUES (5)"]));
-    assert_eq!(ask(&node), "[[2,2],[4,4],[5,5]]");
+    assert_eq!(node.run(json!(["SELECT rowid, a FROM plain"])), "[[2,2],[4,4],[5,5]]");
     assert_eq!(node.run(json!(["SELECT max(id) FROM counted"])), "[[5]]");
-    let mut other = Node::with_checksums();
-    other.restore_at(&bytes(running), 99);
-    assert_eq!(other.checksum(), before);
     node.tables.storage.check().unwrap();
 
     let left = node.killed();
@@ -358,10 +374,8 @@ fn tables_that_once_had_autoincrement_are_converted() {
     let gone = "CREATE TABLE gone (id INTEGER PRIMARY KEY AUTOINCREMENT); DROP TABLE gone";
     node.tables.serve(declaration(&[SCHEMA, gone])).unwrap();
     node.run(json!([insert(9)]));
-    node.tables.note_level(SOUND_TABLES);
     let before = node.checksum();
-    node.tables.convert_if_due().unwrap();
-    assert!(node.has_checksums() && node.tables.storage.wants_snapshot.get());
+    let node = reopen(node.in_first_format()).unwrap();
     assert_eq!(node.checksum(), before);
     assert!(!bytes(node.tables.storage.snapshot()).is_empty());
 }
@@ -369,7 +383,7 @@ fn tables_that_once_had_autoincrement_are_converted() {
 /// Its pages have valid checksums, but do not fit the WAL.
 #[test]
 fn query_does_not_follow_a_file_that_somebody_has_put_in_place() {
-    let (mut node, other) = (Node::with_checksums(), Node::with_checksums());
+    let (mut node, other) = (Node::in_memory(), Node::in_memory());
     node.run(json!([insert(9)]));
     node.tables.database().open_file().unwrap();
     fs::rename(other.killed().path().join(FILE), node.path(FILE)).unwrap();
@@ -379,7 +393,7 @@ fn query_does_not_follow_a_file_that_somebody_has_put_in_place() {
 /// It ended the process as a failed write, after which nothing restarts it.
 #[test]
 fn deleted_file_is_damage_also_for_a_list_of_timers() {
-    let mut node = Node::with_checksums();
+    let mut node = Node::in_memory();
     node.run(json!([insert(9)]));
     node.tables.database().open_file().unwrap();
     fs::remove_file(node.path(FILE)).unwrap();
@@ -389,35 +403,41 @@ fn deleted_file_is_damage_also_for_a_list_of_timers() {
     assert!(matches!(listed, Err(MachineError::Damaged { .. })), "{listed:?}");
 }
 
-/// A comparison reads no index.
+/// The rows are sound, so only a check of the indexes finds it.
 #[test]
 fn damaged_index_gets_no_checksum() {
-    let Node { tables, directory, .. } = Node::of_first_format();
-    drop(tables);
+    let directory = Node::with_gaps().in_first_format();
     edit(&directory.path().join(FILE), flip_in("indexed"));
-    let mut node = reopen(directory).unwrap();
-    node.tables.note_level(SOUND_TABLES);
-    node.tables.storage.comparable().checksum().unwrap_err();
-    node.tables.convert_if_due().unwrap();
-    assert!(node.is_damaged() && !node.has_checksums());
+    let snapshot = snapshot_of(&copy_of(&directory));
+
+    let opened = Tables::open(directory.path(), 7 << 96, Duration::from_mins(1));
+    assert!(matches!(opened, Err(MachineError::Damaged { .. })));
+    assert!(!has_checksums(&directory));
+
+    let mut node = Node::in_memory();
+    node.run(json!(["INSERT INTO t (v) VALUES (1)"]));
+    assert!(matches!(node.restore(&snapshot), Err(RestoreFailure::BadSnapshot(_))));
+    assert_eq!(node.values(), "[[1]]");
 }
 
 #[test]
-fn snapshot_of_each_format_restores_tables_of_the_other() {
-    let (old, mut new) = (Node::of_first_format(), Node::with_checksums());
-    new.run(json!([insert(9000)]));
-    for (from, mut to) in [(&old, Node::with_checksums()), (&new, Node::of_first_format())] {
-        to.tables.serve(declaration(&[SCHEMA])).unwrap();
-        to.tables.tend().unwrap();
-        to.restore_at(&bytes(from.tables.storage.snapshot()), 99);
-        let to = reopen(to.killed()).unwrap();
-        assert_eq!((to.checksum(), to.has_checksums()), (from.checksum(), from.has_checksums()));
+fn snapshot_of_the_first_format_gets_checksums_when_it_is_restored() {
+    let old = Node::with_gaps();
+    for is_scratch in [false, true] {
+        let mut node = Node::in_memory();
+        node.tables.storage.is_scratch = is_scratch;
+        node.restore_at(&snapshot_of(&old.in_first_format()), 99);
+
+        let left = node.killed();
+        assert!(has_checksums(&left));
+        let node = reopen(left).unwrap();
+        assert_eq!((node.checksum(), node.tables.applied().index), (old.checksum(), 99));
     }
 }
 
 #[test]
 fn interrupted_replacement_is_finished_without_the_old_wal() {
-    let (old, mut new) = (Node::of_first_format(), Node::with_checksums());
+    let (old, mut new) = (Node::with_gaps(), Node::in_memory());
     new.run(json!([insert(9000)]));
     let file = bytes(new.tables.storage.snapshot());
     for gone in [&[][..], &[FILE], &[FILE, WAL]] {

@@ -22,11 +22,7 @@ pub(super) struct Pair {
 
 impl Pair {
     pub(super) fn with(schema: &str) -> Self {
-        let [mut leader, mut copy] = [(); 2].map(|()| copy());
-        for node in [&mut leader, &mut copy] {
-            node.tables.note_level(level::KNOWN);
-            node.tables.convert_if_due().unwrap();
-        }
+        let [mut leader, copy] = [(); 2].map(|()| copy());
         leader.tables.limit = Duration::from_mins(1);
         leader.tables.serve(declaration(&[schema])).unwrap();
         let mut pair = Self { leader, copy, free_bytes: None, import: (1, 0) };
@@ -35,7 +31,6 @@ impl Pair {
     }
 
     fn entry(&mut self, mut entry: Entry) -> CommandResult {
-        use protocol::internal::orders::{EntryWrites, Repetition};
         entry.header.time_ms = self.leader.time_ms;
         let mut given_up = Vec::new();
         let ran = loop {

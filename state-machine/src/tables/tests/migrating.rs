@@ -55,7 +55,8 @@ fn migration_that_fails_on_the_data_changes_nothing_and_its_version_takes_no_sna
 /// Found by review. A switch can give that entry to another version, and a slower node never runs this one.
 #[test]
 fn migration_is_undone_with_the_batch_of_its_entry() {
-    let (mut node, mut slower) = (Node::new(), Node::new());
+    let old = || Node::at_old_level(level::SOUND_TABLES);
+    let (mut node, mut slower) = (old(), old());
     node.run(json!([]));
     slower.run(json!([]));
     node.tables.serve(declaration(&[SCHEMA, "CREATE TABLE wrong (a)"])).unwrap();

@@ -32,13 +32,11 @@ impl Rules for Timeless {
 /// A leader, and a copy that repeats its writes.
 fn shop() -> [Node; 2] {
     let [mut leader, mut copy] = [copy(), copy()];
-    leader.tables.note_level(level::KNOWN);
     leader.tables.limit = Duration::from_mins(1);
     leader.tables.serve(declaration(&[SHOP])).unwrap();
     let rows = ["INSERT INTO items (name) VALUES ('tea')", "INSERT INTO stock VALUES (1, 5)"];
     let ran = run(&mut leader, &[json!(rows)]);
     commit_on_all([&mut leader, &mut copy], &ran);
-    leader.tables.note_level(level::KNOWN);
     [leader, copy]
 }
 

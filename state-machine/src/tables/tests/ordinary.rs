@@ -1,10 +1,10 @@
 //! The SQL of level 10. A leader runs each statement, and a copy without a program must get the same tables.
 
-use protocol::internal::WORKFLOWS_LEVEL;
-
 use super::running_once::{commit, commit_on_all, copy, results, run};
 use super::*;
 
+/// It has searches, but lacks the corrections of level 13.
+const OLD_LEVEL: Level = 11;
 const SEARCH: &str = "
     CREATE VIRTUAL TABLE words USING fts5(v, content = t, content_rowid = id);
     CREATE TRIGGER learn AFTER INSERT ON t BEGIN INSERT INTO words (rowid, v) VALUES (new.id, new.v); END;
@@ -31,10 +31,26 @@ impl Pair {
     }
 
     fn batch(&mut self, commands: &[Value]) -> Vec<String> {
+        if self.leader.tables.level < level::FLOOR {
+            return self.run_on_each_copy(commands);
+        }
         let ran = run(&mut self.leader, commands);
         assert!(ran.setback.is_none(), "{:?}", ran.setback);
         commit_on_all([&mut self.leader, &mut self.copy], &ran);
         results(&ran)
+    }
+
+    fn run_on_each_copy(&mut self, commands: &[Value]) -> Vec<String> {
+        let (leader, copy) = (&self.leader.tables, &mut self.copy.tables);
+        copy.limit = leader.limit;
+        copy.checked_migrations = leader.checked_migrations;
+        copy.note_level(leader.level);
+        copy.serve(Arc::clone(&leader.declaration)).unwrap();
+
+        let commands: Vec<_> = commands.iter().cloned().map(call).collect();
+        let results = self.leader.batch(&commands).unwrap();
+        assert_eq!(self.copy.batch(&commands).unwrap(), results);
+        results
     }
 
     fn run(&mut self, asks: &[&str]) -> String {
@@ -437,7 +453,7 @@ fn copy_repeats_exact_arithmetic_on_amounts() {
 #[test]
 fn first_id_in_quotes_is_a_number_from_level_13_on() {
     let counted = "CREATE TABLE a (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO sqlite_sequence VALUES ('a', '1000')";
-    let (mut pair, other) = (Pair::at(WORKFLOWS_LEVEL, counted), "INSERT INTO t (v) VALUES (1)");
+    let (mut pair, other) = (Pair::at(OLD_LEVEL, counted), "INSERT INTO t (v) VALUES (1)");
     assert!(pair.run(&[other]).contains("rowid"));
     pair.leader.tables.note_level(level::KNOWN);
     assert_eq!(pair.run(&[other, "INSERT INTO a DEFAULT VALUES RETURNING id"]), "[[1001]]");
@@ -458,7 +474,7 @@ fn denial_of(migration: &str) -> String {
 #[test]
 fn what_writes_uses_no_rank_and_gives_a_locale_only_to_a_search() {
     let (mut pair, ranked) =
-        (Pair::at(WORKFLOWS_LEVEL, LOCAL), "INSERT INTO best SELECT rank FROM local('tea')");
+        (Pair::at(OLD_LEVEL, LOCAL), "INSERT INTO best SELECT rank FROM local('tea')");
     assert_eq!(pair.run(&[ranked]), "[]");
     pair.leader.tables.note_level(level::KNOWN);
     for (sql, error) in [
@@ -494,7 +510,7 @@ fn what_writes_uses_no_rank_and_gives_a_locale_only_to_a_search() {
 fn trigger_that_uses_a_rank_goes_on_working_and_a_new_one_is_refused() {
     let trigger = |event, body| format!("{LOCAL} CREATE TRIGGER g {event} BEGIN {body}; END");
     let ranked = "INSERT INTO best SELECT rank FROM local('tea') ORDER BY rank";
-    let mut pair = Pair::at(WORKFLOWS_LEVEL, "");
+    let mut pair = Pair::at(OLD_LEVEL, "");
     pair.leader.tables.checked_migrations = CheckedMigrations::ByLevel;
     pair.leader
         .tables

@@ -1,31 +1,18 @@
 //! A leader runs entries, and a copy without a program repeats their writes.
 
-use protocol::internal::RESULTS_LEVEL;
-use protocol::internal::orders::{Cause, EntryWrites, Ran, Repetition, Setback};
-
 use super::*;
 
 const TOKEN: &str = "INSERT INTO t (v) VALUES (hex(randomblob(16))) RETURNING v";
 
-fn leader() -> Node {
-    let mut node = Node::new();
-    node.tables.note_level(RESULTS_LEVEL);
-    node
-}
-
 /// It has no declaration, so it knows no migration.
 pub(super) fn copy() -> Node {
     let directory = tempfile::tempdir().unwrap();
-    let mut tables = Tables::open(directory.path(), 7 << 96, Duration::ZERO).unwrap();
-    tables.note_level(RESULTS_LEVEL);
+    let tables = Tables::open(directory.path(), 7 << 96, Duration::ZERO).unwrap();
     Node { tables, time_ms: NOON_MS, directory }
 }
 
 fn run_with(node: &mut Node, given_up: &[Setback], commands: &[String]) -> Ran {
-    let mut entries: Vec<_> = commands.iter().map(|it| Entry::with_command(it.clone())).collect();
-    for entry in &mut entries {
-        entry.header.time_ms = node.time_ms;
-    }
+    let entries = node.entries(commands);
     let terms = Terms {
         rules: &Script,
         given_up,
@@ -57,7 +44,7 @@ fn commit_with(node: &mut Node, ran: &Ran, may_differ: bool) -> Option<u64> {
         first_index,
         last_index,
         last_term: 1,
-        level: RESULTS_LEVEL.into(),
+        level: node.tables.level.into(),
         writes: writes.collect(),
     };
     node.tables.repeat(&repetition).unwrap().differs_at
@@ -83,7 +70,7 @@ fn insert(value: impl std::fmt::Display) -> String {
 
 #[test]
 fn copy_gets_the_random_value_of_the_leader_which_no_other_run_can_predict() {
-    let (mut leader, mut copy) = (leader(), copy());
+    let (mut leader, mut copy) = (Node::new(), copy());
     let [lost, kept] = [(); 2].map(|()| run(&mut leader, &[json!([TOKEN])]));
     assert_ne!(results(&lost), results(&kept));
     commit_on_all([&mut leader, &mut copy], &kept);
@@ -92,7 +79,7 @@ fn copy_gets_the_random_value_of_the_leader_which_no_other_run_can_predict() {
 
 #[test]
 fn deposed_leader_undoes_its_run_before_it_repeats_that_of_its_successor() {
-    let (mut old, mut new) = (leader(), leader());
+    let (mut old, mut new) = (Node::new(), Node::new());
     run(&mut old, &[json!([TOKEN])]);
     let kept = run(&mut new, &[json!([TOKEN])]);
     commit_on_all([&mut old, &mut new], &kept);
@@ -101,7 +88,7 @@ fn deposed_leader_undoes_its_run_before_it_repeats_that_of_its_successor() {
 
 #[test]
 fn nobody_sees_a_run_before_its_commit() {
-    let mut leader = leader();
+    let mut leader = Node::new();
     let first = run(&mut leader, &[json!([])]);
     commit(&mut leader, &first);
     let before = leader.checksum();
@@ -126,7 +113,7 @@ fn failed_run_leaves_no_writes_and_the_others_keep_their_results() {
         ("INSERT OR FAIL INTO t (v) VALUES (7), (2)", "UNIQUE"),
         ("INSERT INTO child VALUES (77)", "FOREIGN KEY"),
     ] {
-        let (mut leader, mut copy) = (leader(), copy());
+        let (mut leader, mut copy) = (Node::new(), copy());
         let ran = run(&mut leader, &[json!([TOKEN]), json!([insert(2), bad]), json!([insert(3)])]);
         commit_on_all([&mut leader, &mut copy], &ran);
         let results = results(&ran);
@@ -137,7 +124,7 @@ fn failed_run_leaves_no_writes_and_the_others_keep_their_results() {
 
 #[test]
 fn idempotency_key_keeps_an_answer_but_no_failure() {
-    let (mut leader, mut copy) = (leader(), leader());
+    let (mut leader, mut copy) = (Node::new(), Node::new());
     let keyed = |ask| [format!(r#"{} {{"key": "k"}}"#, call(json!([ask])))];
     let failed = run_with(&mut leader, &[], &keyed("raise"));
     commit_on_all([&mut leader, &mut copy], &failed);
@@ -149,7 +136,7 @@ fn idempotency_key_keeps_an_answer_but_no_failure() {
 
 #[test]
 fn death_of_the_program_is_no_result_until_its_run_is_given_up() {
-    let (mut leader, mut copy) = (leader(), copy());
+    let (mut leader, mut copy) = (Node::new(), copy());
     let ran =
         run(&mut leader, &[json!([insert(1)]), json!([insert(2), "die"]), json!([insert(3)])]);
     let setback = ran.setback.clone().unwrap();
@@ -164,7 +151,7 @@ fn death_of_the_program_is_no_result_until_its_run_is_given_up() {
 
 #[test]
 fn timer_fires_once_and_one_that_fails_is_kept_on_each_copy() {
-    let (mut leader, mut copy) = (leader(), copy());
+    let (mut leader, mut copy) = (Node::new(), copy());
     let timer = |ask| json!({"timer": "run", "after_ms": 5, "args": {"asks": [ask]}});
     let set = run(&mut leader, &[json!([timer(TOKEN), timer("raise")])]);
     commit_on_all([&mut leader, &mut copy], &set);
@@ -178,7 +165,7 @@ fn timer_fires_once_and_one_that_fails_is_kept_on_each_copy() {
 
 #[test]
 fn copy_that_gets_another_outcome_applies_nothing() {
-    let (mut leader, mut copy) = (leader(), copy());
+    let (mut leader, mut copy) = (Node::new(), copy());
     let first = run(&mut leader, &[json!([insert(1)])]);
     commit_on_all([&mut leader, &mut copy], &first);
     copy.tables.sql.db.execute("UPDATE t SET v = 9", []).unwrap();
@@ -194,7 +181,7 @@ fn copy_that_gets_another_outcome_applies_nothing() {
 #[test]
 fn accepted_writes_that_sqlite_cannot_commit_are_left_out() {
     for needs_row in ["INSERT INTO child VALUES (1)", "INSERT OR ROLLBACK INTO t (v) VALUES (9)"] {
-        let (mut leader, mut copy) = (leader(), copy());
+        let (mut leader, mut copy) = (Node::new(), copy());
         let first = run(&mut leader, &[json!([insert(1)])]);
         commit_on_all([&mut leader, &mut copy], &first);
         copy.tables.sql.db.execute("UPDATE t SET id = -1, v = 9", []).unwrap();
@@ -209,7 +196,7 @@ fn writes_that_do_not_fit_get_another_try_and_are_then_refused_as_no_room() {
     let schema = [SCHEMA, "CREATE TABLE large (id INTEGER PRIMARY KEY AUTOINCREMENT, data)"];
     let fill = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500)
                 INSERT INTO large (data) SELECT zeroblob(1000000) FROM n";
-    let (mut leader, mut copy) = (leader(), copy());
+    let (mut leader, mut copy) = (Node::new(), copy());
     leader.tables.serve(declaration(&schema)).unwrap();
     let commands = [json!([insert(1)]), json!([insert(2), fill]), json!([insert(3)])].map(call);
     let ran = run_with(&mut leader, &[], &commands);
@@ -235,7 +222,7 @@ fn command_that_hangs_or_sends_too_much_fails_at_once_and_is_not_called_an_excep
             "not applied: its writing statements and their values have more than 64 MiB",
         ),
     ] {
-        let (mut leader, mut copy) = (leader(), copy());
+        let (mut leader, mut copy) = (Node::new(), copy());
         let ran = run(&mut leader, &[json!(asks)]);
         commit_on_all([&mut leader, &mut copy], &ran);
         assert!(results(&ran)[0].starts_with(error), "{:?}", results(&ran));
@@ -245,7 +232,7 @@ fn command_that_hangs_or_sends_too_much_fails_at_once_and_is_not_called_an_excep
 
 #[test]
 fn caught_failure_keeps_on_each_copy_the_rows_that_it_has_kept_on_the_leader() {
-    let (mut leader, mut copy) = (leader(), copy());
+    let (mut leader, mut copy) = (Node::new(), copy());
     let asks = json!(["catch", "INSERT OR FAIL INTO t (v) VALUES (7), (8), (7), (9)", insert(10)]);
     let ran = run(&mut leader, &[asks]);
     commit_on_all([&mut leader, &mut copy], &ran);
@@ -254,12 +241,16 @@ fn caught_failure_keeps_on_each_copy_the_rows_that_it_has_kept_on_the_leader() {
 
 #[test]
 fn writes_are_described_with_their_values_and_tables() {
-    let ran =
-        run(&mut leader(), &[json!([{"sql": "INSERT INTO t (v) VALUES (?)", "values": ["tea"]}])]);
+    let ran = run(
+        &mut Node::new(),
+        &[json!([{"sql": "INSERT INTO t (v) VALUES (?)", "values": ["tea"]}])],
+    );
     let described = describe_writes(&ran.runs[0].writes).unwrap();
     let expected =
-        json!([{"sql": "INSERT INTO t (v) VALUES (?)", "values": ["tea"], "by_node": false}]);
-    assert_eq!((&described["statements"], &described["tables"]), (&expected, &json!(["t"])));
+        json!({"sql": "INSERT INTO t (v) VALUES (?)", "values": ["tea"], "by_node": false});
+    let (last, earlier) = described["statements"].as_array().unwrap().split_last().unwrap();
+    assert_eq!((last, &described["tables"]), (&expected, &json!(["t"])));
+    assert!(earlier.iter().all(|statement| statement["by_node"] == true), "{earlier:?}");
     assert_eq!(described["migrations"].as_array().unwrap().len(), 1);
 }
 
@@ -273,7 +264,7 @@ fn caught_error_of_a_statement_whose_table_is_gone_is_the_same_on_a_new_copy() {
             Ok(End::Value("null".into()))
         }
     }
-    let (mut leader, mut copy) = (leader(), copy());
+    let (mut leader, mut copy) = (Node::new(), copy());
     let mut entry = [Entry::with_command(call(json!([])))];
     entry[0].header.time_ms = NOON_MS;
     for migrations in [&[SCHEMA][..], &[SCHEMA, "DROP TABLE child"]] {
@@ -295,7 +286,7 @@ fn caught_error_of_a_statement_whose_table_is_gone_is_the_same_on_a_new_copy() {
 /// Found by reading: a new node could not load a snapshot from before the repair that a migration needs.
 #[test]
 fn snapshot_need_not_fit_the_migrations_that_the_log_will_bring() {
-    let (mut old, mut new) = (leader(), leader());
+    let (mut old, mut new) = (Node::new(), Node::new());
     let ran = run(&mut old, &[json!([insert(1), insert(-1)])]);
     commit(&mut old, &ran);
     new.tables.serve(declaration(&[SCHEMA, "CREATE UNIQUE INDEX one ON t (abs(v))"])).unwrap();
@@ -305,9 +296,10 @@ fn snapshot_need_not_fit_the_migrations_that_the_log_will_bring() {
 
 #[test]
 fn batch_of_a_trial_undoes_the_run_before_it() {
-    let mut trial = leader();
+    let mut trial = Node::new();
     run(&mut trial, &[json!([insert(1)])]);
-    trial.run(json!([insert(2)]));
+    let entries = trial.entries(&[call(json!([insert(2)]))]);
+    trial.tables.apply(&Script, &entries).unwrap();
     assert_eq!(rows(&trial), "2");
 }
 
@@ -334,14 +326,14 @@ fn recorded_writes_give_their_rows() {
 #[test]
 fn writes_that_do_not_fit_into_the_log_get_a_setback_although_the_tables_do_not_grow() {
     let large = json!({"sql": "UPDATE t SET v = length(?)", "values": ["x".repeat(1 << 20)]});
-    let ran = run(&mut leader(), &[json!([large, large])]);
+    let ran = run(&mut Node::new(), &[json!([large, large])]);
     assert!(ran.runs.is_empty() && ran.setback.unwrap().reason.starts_with("no room"));
 }
 
 /// Found by review: SQLite reports it like the limit of growth.
 #[test]
 fn largest_rowid_is_not_taken_for_a_lack_of_room() {
-    let mut leader = leader();
+    let mut leader = Node::new();
     let counted = "CREATE TABLE a (id INTEGER PRIMARY KEY AUTOINCREMENT, v UNIQUE); INSERT INTO a VALUES (1, 1)";
     leader.tables.serve(declaration(&[SCHEMA, counted])).unwrap();
     let ran = run(
@@ -354,7 +346,7 @@ fn largest_rowid_is_not_taken_for_a_lack_of_room() {
 /// Found by review: each client that may read can send SQL.
 #[test]
 fn answer_under_an_idempotency_key_cannot_be_read_with_sql() {
-    let mut leader = leader();
+    let mut leader = Node::new();
     let ran = run_with(
         &mut leader,
         &[],

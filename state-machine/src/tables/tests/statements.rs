@@ -12,9 +12,7 @@ const COUNT: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FRO
 
 /// Returns a node whose entries are those of earlier releases.
 fn old_node() -> Node {
-    let mut node = Node::new();
-    node.tables.level = level::SOUND_TABLES - 1;
-    node
+    Node::at_old_level(level::SOUND_TABLES - 1)
 }
 
 /// Returns the answer of a command, which must also be that of a query.
@@ -143,8 +141,8 @@ fn statement_whose_rows_cannot_be_returned_changes_nothing() {
             ["INSERT INTO child VALUES (NULL) RETURNING 1", bad, "SELECT count(*) FROM child"];
         let mut entry = Entry::with_command(call(json!(asks)));
         entry.header.time_ms = NOON_MS;
-        let results = node.tables.apply(&Catching, &[entry]).unwrap();
-        assert_eq!(text(&results[0]), format!("[[{rows}]]"), "{bad}");
+        let results = node.apply(&Catching, &[entry]).unwrap();
+        assert_eq!(results[0], format!("[[{rows}]]"), "{bad}");
     }
     let ends_all = "INSERT OR ROLLBACK INTO t (v) VALUES (1), (1) RETURNING id";
     assert!(Node::new().run(json!([ends_all])).contains("UNIQUE"));
@@ -160,11 +158,8 @@ fn statement_with_few_long_instructions_is_stopped_at_the_limit() {
     ] {
         node.tables.limit = Duration::from_millis(1);
         let slow = format!("{COUNT} LIMIT 200) INSERT INTO t (v) SELECT i FROM n WHERE {test}");
-        let fault = node.batch(&[call(json!([slow]))]);
-        assert!(
-            matches!(&fault, Err(Fault::Command { text, .. }) if text.contains("more than")),
-            "{fault:?}"
-        );
+        let answer = node.run(json!([slow]));
+        assert!(answer.contains("more than"), "{answer}");
         node.tables.limit = Duration::from_mins(1);
         assert_eq!(node.run(json!(["SELECT count(*) FROM t"])), "[[0]]");
     }
@@ -208,8 +203,8 @@ fn key_tells_arguments_apart_that_are_the_same_float() {
             for entry in &mut entries {
                 entry.header.time_ms = NOON_MS;
             }
-            let results = node.tables.apply(&Idle, &entries);
-            assert_eq!(text(&results.unwrap()[1]).contains("KeyReused"), is_refused, "{pair:?}");
+            let results = node.apply(&Idle, &entries);
+            assert_eq!(results.unwrap()[1].contains("KeyReused"), is_refused, "{pair:?}");
         }
     }
 }

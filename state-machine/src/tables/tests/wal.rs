@@ -185,7 +185,7 @@ fn restore_gives_the_same_tables_whatever_copy_was_kept_for_it() {
 
 #[test]
 fn new_snapshot_first_frees_the_copy_that_was_kept_for_an_older_one() {
-    let node = Node::with_checksums();
+    let node = Node::in_memory();
     let kept = node.directory.path().join("copy-for-jump");
     std::fs::write(&kept, [7]).unwrap();
 

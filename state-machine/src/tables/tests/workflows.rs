@@ -1,7 +1,5 @@
 //! Workflows and the ids of effects, on a leader and a copy. The packages test the rules of steps, through `simulate-tables`.
 
-use protocol::internal::orders::{Cause, Ran};
-use protocol::internal::{EDITIONS_LEVEL, WORKFLOWS_LEVEL};
 use protocol::machine::versions::Version;
 
 use super::running_once::{commit_on_all, copy, results, run};
@@ -41,12 +39,6 @@ impl Rules for Reversed {
     }
 }
 
-fn leader() -> Node {
-    let mut node = Node::new();
-    node.tables.note_level(WORKFLOWS_LEVEL);
-    node
-}
-
 fn run_event(node: &mut Node, rules: &dyn Rules, event: &Event) -> Ran {
     run_entry(node, rules, Entry::with_event(event, 0))
 }
@@ -64,15 +56,15 @@ fn run_entry(node: &mut Node, rules: &dyn Rules, mut entry: Entry) -> Ran {
     node.tables.run_once(terms, &[entry]).unwrap().0
 }
 
-fn start(id: &str, waits: &[Value]) -> Value {
+pub(super) fn start(id: &str, waits: &[Value]) -> Value {
     json!({"start": "flow", "id": id, "args": {"waits": waits}})
 }
 
-fn insert(value: u32) -> Value {
+pub(super) fn insert(value: u32) -> Value {
     json!({"kind": "call", "name": "run", "args": {"asks": [format!("INSERT INTO t (v) VALUES ({value})")]}})
 }
 
-fn states(node: &Node) -> Vec<String> {
+pub(super) fn states(node: &Node) -> Vec<String> {
     node.tables
         .committed(|sql| sql.texts("SELECT state FROM outrigger_workflows ORDER BY id"))
         .unwrap()
@@ -86,7 +78,7 @@ fn waiting_effects(node: &Node) -> Vec<String> {
 
 #[test]
 fn copy_follows_a_workflow_without_the_program_and_each_step_runs_once() {
-    let (mut leader, mut copy) = (leader(), copy());
+    let (mut leader, mut copy) = (Node::new(), copy());
     let waits = [
         insert(1),
         json!({"kind": "effect", "name": "charge"}),
@@ -116,7 +108,7 @@ fn copy_follows_a_workflow_without_the_program_and_each_step_runs_once() {
 
 #[test]
 fn workflows_beyond_the_time_of_an_entry_go_on_in_later_ones() {
-    let (mut leader, mut copy) = (leader(), copy());
+    let (mut leader, mut copy) = (Node::new(), copy());
     let starts: Vec<_> =
         (0..100).map(|number| start(&number.to_string(), &[insert(number)])).collect();
     let ran = run(&mut leader, &[json!(starts)]);
@@ -130,16 +122,16 @@ fn workflows_beyond_the_time_of_an_entry_go_on_in_later_ones() {
 
 #[test]
 fn waiting_work_keeps_its_id_when_the_level_rises_also_if_that_entry_begins_twice() {
-    let (mut leader, mut copy) = (leader(), copy());
-    leader.tables.note_level(WORKFLOWS_LEVEL - 1);
-    let ran = run(
-        &mut leader,
-        &[json!(["INSERT INTO t (v) VALUES (1)", {"effect": "mail"}]), json!([start("a", &[])])],
-    );
-    commit_on_all([&mut leader, &mut copy], &ran);
-    assert!(results(&ran)[1].contains("workflows need level 12"));
+    let (mut leader, mut copy) = (Node::new(), copy());
+    copy.tables.serve(declaration(&[SCHEMA])).unwrap();
+    copy.tables.limit = Duration::from_mins(1);
+    for node in [&mut leader, &mut copy] {
+        node.tables.note_level(level::SOUND_TABLES);
+        node.run(json!(["INSERT INTO t (v) VALUES (1)", {"effect": "mail"}]));
+        assert!(node.run(json!([start("a", &[])])).contains("workflows need level 12"));
+        node.tables.note_level(level::KNOWN);
+    }
 
-    leader.tables.note_level(WORKFLOWS_LEVEL);
     run(&mut leader, &[json!([])]);
     let ran = run(
         &mut leader,
@@ -183,7 +175,7 @@ fn effect_of_a_timer_has_the_same_id_after_a_restore_and_that_of_another_custome
 
 #[test]
 fn backlog_refuses_no_command() {
-    let (mut leader, mut copy) = (leader(), copy());
+    let (mut leader, mut copy) = (Node::new(), copy());
     let ran = run_entry(
         &mut leader,
         &Script,
@@ -195,7 +187,7 @@ fn backlog_refuses_no_command() {
 
 #[test]
 fn switch_proves_the_workflows_that_have_moved_since_the_trial() {
-    let (mut leader, mut copy) = (leader(), copy());
+    let (mut leader, mut copy) = (Node::new(), copy());
     let serve = |node: &mut Node, version| {
         (node.tables.proofs.version, node.tables.proofs.can_go_back) =
             (Some(Version(version)), true);
@@ -236,7 +228,7 @@ fn switch_proves_the_workflows_that_have_moved_since_the_trial() {
 /// Found by review: after `--load`, the refusal would have stopped all commands for good.
 #[test]
 fn version_without_a_way_back_is_not_refused() {
-    let mut leader = leader();
+    let mut leader = Node::new();
     leader.tables.proofs.version = Some(Version(1));
     let ran = run(
         &mut leader,
@@ -292,26 +284,6 @@ fn step_whose_result_is_too_long_for_the_journal_is_undone() {
         node.failed()
     );
     assert_eq!(node.values(), "[]");
-}
-
-#[test]
-fn workflow_that_began_at_level_12_goes_on_with_the_larger_steps_of_level_13() {
-    let (mut leader, mut copy) = (leader(), copy());
-    let large =
-        json!({"timer": "run", "args": {"text": "a".repeat(100_000)}, "after_ms": 1_000_000});
-    let waits = [insert(1), json!({"kind": "receive", "name": "Go"}), insert(2)];
-    let ran = run(&mut leader, &[json!([start("a", &waits)]), json!([large])]);
-    commit_on_all([&mut leader, &mut copy], &ran);
-    assert!(results(&ran)[1].contains("at most 64 KiB"));
-
-    leader.tables.note_level(EDITIONS_LEVEL);
-    // The first entry of the level is undone once, and then begins twice.
-    run(&mut leader, &[json!([])]);
-    let twice = json!(["INSERT OR ROLLBACK INTO t (v) VALUES (1)"]);
-    let ran = run(&mut leader, &[twice, json!([large]), json!([{"send": "Go", "to": "a"}])]);
-    commit_on_all([&mut leader, &mut copy], &ran);
-    assert!(!results(&ran)[1].contains("KiB"));
-    assert_eq!((leader.values(), states(&copy)), ("[[1],[2]]".to_owned(), vec!["done".to_owned()]));
 }
 
 #[test]

@@ -10,6 +10,7 @@ use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
 use crate::machine::MachineError;
+use crate::tables::old_levels::pages;
 use crate::tables::schema::migrations;
 use crate::tables::sql::{Sql, failure, quoted, searches};
 use crate::tables::storage::cut_kind;
@@ -50,7 +51,7 @@ pub(crate) fn open_body(body: &Path) -> Result<Sql, ExportError> {
     }
     let sql = Sql::existing(body)?;
     sql.db.execute_batch("PRAGMA synchronous = OFF")?;
-    file::create_or_check(&sql, body)?;
+    file::check_format(&sql, body)?;
     Ok(sql)
 }
 
@@ -87,5 +88,7 @@ pub(super) fn copy_for_test(export: &Path, copy: &Path) -> Result<(), ExportErro
         drop(fs::remove_file(copy));
         return Err(ExportError::NoExport);
     }
-    Ok(file::create(&db)?)
+    file::add_own_tables(&db)?;
+    drop(db);
+    Ok(pages::add_checksums(copy)?)
 }

@@ -24,7 +24,8 @@ use crate::tables::reads::Reader;
 use crate::tables::schema::Declaration;
 use crate::tables::sql::Failure;
 use crate::tables::work::{
-    Broken, End, MAX_LINE_BYTES, Remarks, Reply, Rules, Run, Said, error_reply, request, workflows,
+    Broken, End, MAX_LINE_BYTES, Remarks, Reply, Rules, Run, Said, error_reply, long_result,
+    request, workflows,
 };
 
 /// A debugger may hold the test.
@@ -230,7 +231,7 @@ impl Simulation<'_> {
         {
             let terms =
                 self.tables.terms_of_effect(Position::of(&effect.id).unwrap_or_default(), 1, 0)?;
-            match event.result.as_deref().and_then(|it| terms.long_result(it)) {
+            match event.result.as_deref().and_then(|it| long_result(it.as_bytes())) {
                 Some(why) if terms.has_reader => {
                     return Err(failed(format!(
                         "the effect {} has happened, but {why}",
@@ -293,7 +294,7 @@ impl Simulation<'_> {
         for _ in 0..MAX_WAKES {
             let sql = &self.tables.sql;
             let is_due = self.tables.agenda().wake_at_ms.is_some_and(|at_ms| at_ms <= self.time_ms);
-            if !(is_due && sql.has_workflows() && sql.db.is_autocommit())
+            if !(is_due && sql.has_present_schema() && sql.db.is_autocommit())
                 || sql.texts(select).map_err(failed)?.is_empty()
             {
                 return Ok(());

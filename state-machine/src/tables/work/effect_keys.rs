@@ -25,7 +25,8 @@ pub(super) fn claim(
     time_ms: u64,
 ) -> Result<String, Failure> {
     let invalid = |detail| Failure::Rejected { kind: INVALID_VALUE, code: 0, detail };
-    if !sql.has_editions() {
+    if sql.has_first_schema() {
+        // An old entry has had this answer, so the text stays.
         return Err(invalid(format!(
             "the key of {name} needs level 13: upgrade all nodes, and release the level if you hold it"
         )));
@@ -47,36 +48,22 @@ pub(super) fn claim(
                      (SELECT id FROM outrigger_effect_keys WHERE end_ms <= ? ORDER BY end_ms, id LIMIT 4)";
         sql.change(ended, params![now_ms])?;
         let end_ms = now_ms + LIFE_DAYS * 24 * 60 * 60 * 1000;
-        if sql.has_origins() {
-            let insert = "INSERT INTO outrigger_effect_keys VALUES (?1, ?2, ?3, ?4) ON CONFLICT (id) DO UPDATE \
-                          SET args_hash = ?2, end_ms = ?3, first_ms = CASE WHEN end_ms > ?4 THEN first_ms ELSE ?4 END";
-            sql.change(insert, params![id, hash, end_ms, now_ms])?;
-        } else {
-            sql.change(
-                "REPLACE INTO outrigger_effect_keys VALUES (?, ?, ?)",
-                params![id, hash, end_ms],
-            )?;
-        }
+        let insert = "INSERT INTO outrigger_effect_keys VALUES (?1, ?2, ?3, ?4) ON CONFLICT (id) DO UPDATE \
+                      SET args_hash = ?2, end_ms = ?3, first_ms = CASE WHEN end_ms > ?4 THEN first_ms ELSE ?4 END";
+        sql.change(insert, params![id, hash, end_ms, now_ms])?;
         Ok(true)
     };
     if store().map_err(Failure::Machine)? {
         return Ok(id);
     }
 
-    let way_out = if sql.has_origins() {
-        format!(
-            ", or run `outrigger effects free-key {id}` if the receiver does not know that id, and then try again"
-        )
-    } else {
-        String::new()
-    };
     Err(invalid(format!(
         "an effect {name} with other arguments has had this key within {LIFE_DAYS} days, so its receiver would drop this one. \
-         Let the key tell the two apart{way_out}"
+         Let the key tell the two apart, or run `outrigger effects free-key {id}` if the receiver does not know that id, and then try again"
     )))
 }
 
-/// Returns when an effect has first had the key behind this id. Before level 14, that was not noted.
+/// Returns when an effect has first had the key behind this id. It is 0 for a key of an earlier release.
 pub(crate) fn first_use_ms(sql: &Sql, id: &str) -> Result<Option<u64>> {
     let select = "SELECT coalesce(first_ms, 0) FROM outrigger_effect_keys WHERE id = ?";
     sql.own(select)?.query_one([id], |row| super::number_at(row, 0)).optional()

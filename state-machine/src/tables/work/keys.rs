@@ -6,7 +6,7 @@
 //! A purge replaces a key and its arguments by hashes, and drops the result. The command then still runs once.
 
 use protocol::hex::to_hex;
-use protocol::internal::{NOT_APPLIED, edits};
+use protocol::internal::NOT_APPLIED;
 use protocol::machine::tables::{Invocation, Refusal};
 use ring::digest::{SHA256, digest};
 use rusqlite::{OptionalExtension, Result, ToSql, params};
@@ -49,7 +49,7 @@ pub(crate) fn earlier(
             .optional()
     };
     let (mut found, mut is_purged) = (find(key)?, false);
-    if found.is_none() && sql.level.get() >= edits::LEVEL {
+    if found.is_none() {
         (found, is_purged) = (find(&hash(&[key]))?, true);
     }
     let Some((name, args, is_refused, result)) = found else { return Ok(None) };

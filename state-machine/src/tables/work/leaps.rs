@@ -41,7 +41,7 @@ pub(crate) fn follow(sql: &Sql, event: &Event, now: Moment) -> Result<bool> {
     let Some(counted_ms) = event.counted_until_ms else { return Ok(false) };
     let from_ms = if counted_ms == 0 { now.last_ms } else { counted_ms };
     let ahead_ms = now.time_ms.saturating_sub(from_ms);
-    let is_leap = sql.has_origins() && from_ms > 0 && ahead_ms >= LEAST_LEAP_MS;
+    let is_leap = !sql.has_first_schema() && from_ms > 0 && ahead_ms >= LEAST_LEAP_MS;
     if is_leap {
         leap_ahead(sql, ahead_ms.cast_signed(), now.index.cast_signed())?;
         forget_oldest(sql)?;
@@ -51,8 +51,8 @@ pub(crate) fn follow(sql: &Sql, event: &Event, now: Moment) -> Result<bool> {
 
 fn set_back(sql: &Sql, back_ms: u64, now: Moment) -> Result<()> {
     plan_schedules_again(sql)?;
-    if !sql.has_origins() {
-        return set_back_below_level_14(sql, back_ms.cast_signed());
+    if sql.has_first_schema() {
+        return set_back_in_first_schema(sql, back_ms.cast_signed());
     }
 
     // A key has no entry, but none can need more than its whole life.
@@ -140,21 +140,12 @@ fn plan_schedules_again(sql: &Sql) -> Result<()> {
 }
 
 /// These tables know no leaps, so all that waits keeps its distance.
-fn set_back_below_level_14(sql: &Sql, back_ms: i64) -> Result<()> {
+fn set_back_in_first_schema(sql: &Sql, back_ms: i64) -> Result<()> {
     for update in [
         "UPDATE outrigger_work SET at_ms = max(at_ms - ?, 0) WHERE at_ms IS NOT NULL",
         "UPDATE outrigger_effects SET give_up_ms = give_up_ms - ?",
         "UPDATE outrigger_keys SET end_ms = end_ms - ?",
     ] {
-        sql.change(update, params![back_ms])?;
-    }
-    if sql.has_workflows() {
-        let update = "UPDATE outrigger_workflows SET delete_ms = max(delete_ms - ?, 1) WHERE delete_ms IS NOT NULL";
-        sql.change(update, params![back_ms])?;
-    }
-    if sql.has_editions() {
-        let update =
-            "UPDATE outrigger_work SET due_ms = max(due_ms - ?, 0) WHERE waits_for IS NOT NULL";
         sql.change(update, params![back_ms])?;
     }
     Ok(())

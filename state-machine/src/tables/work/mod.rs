@@ -28,8 +28,7 @@ mod stopwatch;
 pub(super) mod workflows;
 
 use protocol::internal::queues::MAX_AT_ONCE;
-use protocol::internal::{EDITIONS_LEVEL, shortened};
-use protocol::level::Level;
+use protocol::internal::shortened;
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
 use protocol::machine::inspection::WorkKind;
 use protocol::machine::timers::{Listing, Selection, Timer, Work};
@@ -54,33 +53,22 @@ const SHOWN_CHARS: usize = 200;
 pub(super) const DISCARD_EFFECT: &str =
     "DELETE FROM outrigger_effects WHERE (entry, number) = (?, ?)";
 
-/// The limits of what the functions of a program send to each other, in bytes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Sizes {
-    /// The arguments of a function, a message, or the result of a step.
-    pub(super) value: usize,
-    pub(super) journal: usize,
-}
+/// The arguments of a function, a message, or the result of a step (256 KiB).
+pub(super) const MAX_SENT_BYTES: usize = 256 << 10;
+/// The same for an entry that runs on the first schema (64 KiB).
+const MAX_SENT_BYTES_IN_FIRST_SCHEMA: usize = 64 << 10;
+/// The journal of one workflow (12 MiB).
+pub(super) const MAX_JOURNAL_BYTES: usize = 12 << 20;
 
-impl Sizes {
-    pub(super) fn of(sql: &Sql) -> Self {
-        if sql.has_editions() {
-            Self { value: 256 << 10, journal: 12 << 20 }
-        } else {
-            Self { value: 64 << 10, journal: 4 << 20 }
-        }
-    }
-
-    /// Returns why a journal cannot hold this result.
-    pub(super) fn long_result(self, result: &[u8]) -> Option<String> {
-        (result.len() > self.value).then(|| {
-            format!(
-                "its result has more than {} KiB as JSON: {} bytes. Keep the data in a table or a bucket, and return its key",
-                self.value >> 10,
-                result.len()
-            )
-        })
-    }
+/// Returns why a journal cannot hold this result.
+pub(crate) fn long_result(result: &[u8]) -> Option<String> {
+    (result.len() > MAX_SENT_BYTES).then(|| {
+        format!(
+            "its result has more than {} KiB as JSON: {} bytes. Keep the data in a table or a bucket, and return its key",
+            MAX_SENT_BYTES >> 10,
+            result.len()
+        )
+    })
 }
 
 /// A call that no client has sent, taken out of its table.
@@ -95,7 +83,7 @@ pub(super) struct Task {
     /// Of its schedule.
     pub(super) rule: Option<String>,
     at_ms: Option<i64>,
-    /// From level 12 on. That of an outcome is the id of its effect.
+    /// The first schema has none. That of an outcome is the id of its effect.
     pub(super) cause: Option<String>,
     /// The workflow that it wakes in place of a function, and the step whose time is then over.
     pub(super) workflow: Option<(String, Option<u32>)>,
@@ -116,18 +104,8 @@ pub(crate) struct EffectTerms {
     pub(crate) is_withdrawn: bool,
     /// Whether a workflow or an outcome function gets its result.
     pub(crate) has_reader: bool,
-    /// From level 13 on. Below it, an effect with a result that cannot be used is given up.
-    pub(crate) level: Option<Level>,
     /// Whether it is a step of a workflow that has begun without an edition.
     pub(crate) without_edition: bool,
-    sizes: Sizes,
-}
-
-impl EffectTerms {
-    /// Returns why no function can get this result.
-    pub(crate) fn long_result(&self, result: &str) -> Option<String> {
-        self.sizes.long_result(result.as_bytes())
-    }
 }
 
 pub(super) struct NewEffect<'a> {
@@ -137,7 +115,7 @@ pub(super) struct NewEffect<'a> {
     pub(super) tries: Option<u32>,
     pub(super) give_up_ms: Option<u64>,
     pub(super) then: Option<&'a str>,
-    /// From level 12 on.
+    /// The first schema has none.
     pub(super) id: Option<&'a str>,
     /// The workflow and the step that wait for it.
     pub(super) step: Option<(&'a str, u32)>,
@@ -148,7 +126,7 @@ pub(super) fn timer_id(Position(entry, number): Position) -> String {
     format!("{entry}-{number}")
 }
 
-/// Returns the id for `raft` and operators. It ends with the id for the receiver. An effect from before level 12 has
+/// Returns the id for `raft` and operators. It ends with the id for the receiver. An effect from the first schema has
 /// only this one, with the start of the cluster's id, so that receivers can tell clusters apart.
 pub(super) fn effect_id(cluster: u128, at: Position, id: Option<&str>) -> String {
     id.map_or_else(
@@ -157,7 +135,7 @@ pub(super) fn effect_id(cluster: u128, at: Position, id: Option<&str>) -> String
     )
 }
 
-/// Reads a column that the tables have only from some level on.
+/// Reads a column that an older schema lacks.
 pub(super) fn newer<T: FromSql>(row: &Row<'_>, column: usize) -> Result<Option<T>> {
     if column < row.as_ref().column_count() { row.get(column) } else { Ok(None) }
 }
@@ -229,7 +207,7 @@ impl Task {
 
     /// Returns the cause of the work that its run at this time plans.
     pub(super) fn find_cause(&mut self, sql: &Sql, time_ms: u64) -> Result<Option<String>> {
-        if self.cause.is_some() || !sql.has_workflows() {
+        if self.cause.is_some() || sql.has_first_schema() {
             return Ok(self.cause.clone());
         }
         // A schedule that an operator has fired early runs again at its time.
@@ -279,7 +257,7 @@ impl Task {
     /// Puts it back, as work that has failed at this entry.
     pub(super) fn keep(&mut self, sql: &Sql, index: u64, time_ms: u64) -> Result<()> {
         self.attempts = self.attempts.saturating_add(1);
-        if self.is_of_schedule() && sql.has_origins() {
+        if self.is_of_schedule() && !sql.has_first_schema() {
             // One run makes up for all that have failed, as after an outage.
             let delete = "DELETE FROM outrigger_work WHERE failed_entry IS NOT NULL AND name = ? AND is_of_schedule RETURNING attempts";
             let earlier = sql.take_row(delete, params![self.name], |row| row.get(0))?;
@@ -301,20 +279,22 @@ impl Task {
         let insert = "INSERT INTO outrigger_work (entry, number, name, args, effect, outcome, failed_entry, failed_ms, \
                       attempts) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
         sql.change(insert, values)?;
-        if sql.has_workflows() {
-            let update =
-                "UPDATE outrigger_work SET cause = ?, workflow = ? WHERE entry = ? AND number = ?";
-            sql.change(
-                update,
-                params![self.cause, self.workflow.as_ref().map(|it| &it.0), entry, number],
-            )?;
+        if sql.has_first_schema() {
+            return Ok(());
         }
+
+        let update =
+            "UPDATE outrigger_work SET cause = ?, workflow = ? WHERE entry = ? AND number = ?";
+        sql.change(
+            update,
+            params![self.cause, self.workflow.as_ref().map(|it| &it.0), entry, number],
+        )?;
         self.keep_origins(sql)
     }
 
     /// Completes a row that was put back.
     fn keep_origins(&self, sql: &Sql) -> Result<()> {
-        if !sql.has_origins() || self.origins.is_none() && !self.is_of_schedule() {
+        if self.origins.is_none() && !self.is_of_schedule() {
             return Ok(());
         }
         let [entry, number] = key(self.at);
@@ -373,10 +353,10 @@ pub(super) fn add_timer(
 
 /// Removes a timer, also one that has failed. Returns whether there was one.
 pub(super) fn cancel(sql: &Sql, at: Position) -> Result<bool> {
-    let delete = if sql.has_workflows() {
-        "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND coalesce(effect, rule, workflow) IS NULL"
-    } else {
+    let delete = if sql.has_first_schema() {
         "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND effect IS NULL AND rule IS NULL"
+    } else {
+        "DELETE FROM outrigger_work WHERE entry = ? AND number = ? AND coalesce(effect, rule, workflow) IS NULL"
     };
     let [entry, number] = key(at);
     Ok(sql.change(delete, params![entry, number])? > 0)
@@ -397,7 +377,7 @@ pub(super) fn take_due(
     time_ms: u64,
     with_replays: bool,
 ) -> Result<Option<Task>> {
-    let first = if with_replays || !sql.has_workflows() {
+    let first = if with_replays || sql.has_first_schema() {
         "SELECT entry, number FROM outrigger_work WHERE at_ms <= ? ORDER BY at_ms, entry, number LIMIT 1"
     } else {
         "SELECT entry, number FROM (SELECT at_ms, entry, number, workflow, step FROM outrigger_work WHERE at_ms <= ? \
@@ -479,22 +459,15 @@ pub(super) fn add_effect(sql: &Sql, at: Position, it: &NewEffect<'_>) -> Result<
         step,
         it.origins
     ];
-    if sql.has_origins() {
+    let changed = if sql.has_first_schema() {
+        sql.change("INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?)", &values[..8])
+    } else {
         sql.change(
             "INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, NULL, ?)",
             values,
         )
-        .map(drop)
-    } else if sql.has_workflows() {
-        sql.change(
-            "INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, NULL)",
-            &values[..11],
-        )
-        .map(drop)
-    } else {
-        sql.change("INSERT INTO outrigger_effects VALUES (?, ?, ?, ?, ?, ?, ?, ?)", &values[..8])
-            .map(drop)
-    }
+    };
+    changed.map(drop)
 }
 
 /// Returns by how many a statement in the log has changed the number of waiting effects. All releases have written
@@ -509,10 +482,10 @@ pub(super) fn count_effects(sql: &Sql) -> Result<u64> {
     sql.own("SELECT count(*) FROM outrigger_effects")?.query_one([], |row| number_at(row, 0))
 }
 
-/// Whether too many effects of this name wait. From level 12 on, only the quota limits them.
+/// Whether too many effects of this name wait. After the first schema, only the quota limits them.
 pub(super) fn is_full(sql: &Sql, name: &str) -> Result<bool> {
     let count = "SELECT count(*) FROM outrigger_effects WHERE name = ?";
-    Ok(!sql.has_workflows()
+    Ok(sql.has_first_schema()
         && sql.own(count)?.query_one([name], |row| number_at(row, 0))?
             >= MAX_WAITING_EFFECTS as u64)
 }
@@ -560,14 +533,15 @@ pub(super) fn has_effect(sql: &Sql, at: Position) -> Result<bool> {
     sql.own("SELECT 1 FROM outrigger_effects WHERE entry = ? AND number = ?")?.exists(key(at))
 }
 
-/// Returns the terms of the try with this number, which begins at `now_ms`. The `writer` at this `level` decides about the limits.
+/// Returns the terms of the try with this number, which begins at `now_ms`.
 pub(super) fn terms_of_effect(
-    (sql, writer, level): (&Sql, &Sql, Level),
+    sql: &Sql,
     at: Position,
-    (number, now_ms): (u32, u64),
+    number: u32,
+    now_ms: u64,
 ) -> Result<EffectTerms> {
     let select = "SELECT * FROM outrigger_effects WHERE entry = ? AND number = ?";
-    // Until the first entry of level 13 is committed, the name means the column of the outer query.
+    // If the schema is older than editions, the name means the column of the outer query.
     let is_older = "SELECT (SELECT edition FROM outrigger_workflows WHERE id = ?) IS NULL FROM (SELECT NULL AS edition)";
     let read = |row: &Row<'_>| {
         let workflow: Option<String> = newer(row, 9)?;
@@ -582,8 +556,6 @@ pub(super) fn terms_of_effect(
             is_withdrawn: newer::<bool>(row, 11)?.is_some(),
             has_reader: newer::<String>(row, 7)?.is_some() || workflow.is_some(),
             without_edition: workflow.as_ref().map_or(Ok(false), is_older)?,
-            level: writer.has_editions().then(|| level.max(EDITIONS_LEVEL)),
-            sizes: Sizes::of(writer),
         })
     };
     sql.own(select)?.query_one(key(at), read)
@@ -602,22 +574,22 @@ pub(super) fn visit(sql: &Sql, visit: &mut Visitor<'_>) -> Result<(), MachineErr
         (WorkKind::Effect, "SELECT name, args FROM outrigger_effects"),
         (WorkKind::Outcome, "SELECT next, args FROM outrigger_effects WHERE next IS NOT NULL"),
         (WorkKind::Outcome, "SELECT name, args FROM outrigger_work WHERE effect IS NOT NULL"),
-        (
-            WorkKind::Timer,
-            if sql.has_origins() {
-                "SELECT name, args FROM outrigger_work WHERE coalesce(effect, rule, workflow, is_of_schedule) IS NULL"
-            } else if sql.has_workflows() {
-                "SELECT name, args FROM outrigger_work WHERE coalesce(effect, rule, workflow) IS NULL"
-            } else {
-                "SELECT name, args FROM outrigger_work WHERE effect IS NULL AND rule IS NULL"
-            },
-        ),
     ] {
         let mut select = sql.own(select).map_err(unreadable)?;
         let read = |row: &Row<'_>| Ok((row.get::<_, String>(0)?, json_at(row, 1)?));
         for row in select.query_map([], read).map_err(unreadable)? {
             let (name, args) = row.map_err(unreadable)?;
             visit(kind, &name, &args)?;
+        }
+    }
+
+    // The columns that tell a timer from other work depend on the schema.
+    let mut select =
+        sql.own("SELECT * FROM outrigger_work WHERE effect IS NULL").map_err(unreadable)?;
+    for task in select.query_map([], Task::of).map_err(unreadable)? {
+        let task = task.map_err(unreadable)?;
+        if !task.is_of_schedule() && task.workflow.is_none() {
+            visit(WorkKind::Timer, &task.name, &task.args)?;
         }
     }
     Ok(())

@@ -8,37 +8,12 @@ use std::ops::Range;
 use rusqlite::{OptionalExtension, Result, Row, params};
 
 use super::{number_at, pauses};
-use crate::tables::schema::Declaration;
 use crate::tables::sql::Sql;
 
 /// Work of earlier versions can no longer be selected.
 const KEPT_SWITCHES: u32 = 32;
 /// The newest ones stay. A timer that sets itself again would collect all versions.
 const MAX_ORIGINS: usize = 8;
-
-/// Gives the tables what level 14 needs, as writes of the present entry.
-pub(crate) fn begin(sql: &Sql, index: u64, declaration: &Declaration) -> Result<()> {
-    add_tables(sql)?;
-    if let Some(journal) = sql.journal.borrow_mut().as_mut() {
-        journal.writes.adds_origins = true;
-    }
-
-    // Until now, each failed run of a schedule was kept like a timer.
-    let update = "UPDATE outrigger_work SET is_of_schedule = 1 \
-                  WHERE failed_entry IS NOT NULL AND name = ? AND args = '{}' AND coalesce(effect, workflow) IS NULL";
-    let delete = "DELETE FROM outrigger_work WHERE failed_entry IS NOT NULL AND is_of_schedule AND name = ?1 AND (entry, number) < \
-                  (SELECT entry, number FROM outrigger_work WHERE failed_entry IS NOT NULL AND is_of_schedule AND name = ?1 \
-                  ORDER BY entry DESC, number DESC LIMIT 1)";
-    for name in declaration.schedules.keys() {
-        sql.change(update, params![name])?;
-        sql.change(delete, params![name])?;
-    }
-    note_switch(sql, index)
-}
-
-pub(crate) fn add_tables(sql: &Sql) -> Result<()> {
-    sql.extend_own_tables(include_str!("origins.sql"))
-}
 
 /// The version in `outrigger_facts` runs the entries from this one on.
 pub(crate) fn note_switch(sql: &Sql, index: u64) -> Result<()> {
@@ -55,7 +30,7 @@ pub(crate) fn note_switch(sql: &Sql, index: u64) -> Result<()> {
 
 /// Returns the versions of a timer, an effect or an outcome, in the form of origins.
 pub(crate) fn of_work(sql: &Sql, entry: u64, origins: Option<&str>) -> Result<String> {
-    if !sql.has_origins() {
+    if sql.has_first_schema() {
         return Ok(String::new());
     }
     let select = "SELECT version || ' ' FROM outrigger_versions WHERE first <= ? ORDER BY first DESC LIMIT 1";
@@ -66,9 +41,6 @@ pub(crate) fn of_work(sql: &Sql, entry: u64, origins: Option<&str>) -> Result<St
 
 /// The same for a workflow. The version that has begun it comes last, because it is the last that may be forgotten.
 pub(crate) fn of_workflow(sql: &Sql, id: &str) -> Result<String> {
-    if !sql.has_origins() {
-        return Ok(String::new());
-    }
     let select = "SELECT coalesce(origins, '') || coalesce(continued, '') \
                   || coalesce((SELECT version || ' ' FROM outrigger_versions WHERE first <= moved ORDER BY first DESC LIMIT 1), '') \
                   || coalesce((SELECT version || ' ' FROM outrigger_versions WHERE first <= began ORDER BY first DESC LIMIT 1), '') \
@@ -114,7 +86,7 @@ impl Span {
 
 impl Paused {
     pub(crate) fn read(sql: &Sql) -> Result<Self> {
-        if !sql.has_origins() {
+        if !sql.has_present_schema() {
             return Ok(Self::default());
         }
         let select = "SELECT first, (SELECT min(first) FROM outrigger_versions WHERE first > v.first), version, paused_ms \

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use protocol::internal::{RESULTS_LEVEL, functions, live};
+use protocol::internal::{functions, live};
 use protocol::level::Level;
 use protocol::machine::MAX_RESULT_BYTES;
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
@@ -19,11 +19,14 @@ use super::causes::{self, Planned};
 use super::numbers::{Ending, Numbers};
 use super::stopwatch::Stopwatch;
 use super::workflows::{self, Agent};
-use super::{MAX_DETAIL_BYTES, NewEffect, Sizes, effect_keys};
+use super::{
+    MAX_DETAIL_BYTES, MAX_SENT_BYTES, MAX_SENT_BYTES_IN_FIRST_SCHEMA, NewEffect, effect_keys,
+    long_result,
+};
 use crate::machine::Position;
 use crate::tables::sql::{
     Asked, CONSTRAINT, Counters, Failure, INVALID_VALUE, Journal, LAST_ROWID, MAX_RUN_BYTES, Mode,
-    Sql, Words, rejected, values,
+    Semantics, Sql, Words, rejected, values,
 };
 
 /// Time for a query.
@@ -80,7 +83,7 @@ pub(crate) struct Run<'a> {
     /// `{"result": …}` or `{"error": …}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) outcome: Option<&'a RawValue>,
-    /// Of the entry, from level 8 on. A library is no part of a version, so its corrections wait for a level.
+    /// Of the entry, if it [names one](Semantics::names_level). A library is no part of a version, so its corrections wait for a level.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) level: Option<Level>,
     /// The journal of the workflow that is replayed.
@@ -136,7 +139,7 @@ impl<'a> Run<'a> {
 
     /// Whether the program's library knows that it may blame its machine for an error.
     pub(crate) fn may_name_trouble(&self) -> bool {
-        self.level >= Some(RESULTS_LEVEL)
+        self.level.is_some_and(|level| Semantics::of(level).logs_writes)
     }
 }
 
@@ -388,7 +391,7 @@ impl<'a> Answers<'a> {
             (_, Err(broken)) => Ran::Broken(broken),
             (None, Ok(End::Value(value)))
                 if self.run.kind == Kind::Step
-                    && let Some(why) = Sizes::of(self.sql).long_result(&value) =>
+                    && let Some(why) = long_result(&value) =>
             {
                 Ran::Ended(End::Failed(why))
             }
@@ -515,11 +518,11 @@ impl<'a> Answers<'a> {
         Ok(format!(r#""value":{id}"#).into())
     }
 
-    /// Returns the cause of the next timer, effect or workflow. `None` below level 12.
+    /// Returns the cause of the next timer, effect or workflow. The first schema has none.
     fn next_cause(&mut self, name: &str, args: &RawValue) -> Result<Option<String>, Failure> {
         let Run { index, time_ms, cause, .. } = *self.run;
         let cause = match cause {
-            _ if !self.sql.has_workflows() => return Ok(None),
+            _ if self.sql.has_first_schema() => return Ok(None),
             Some(cause) => cause,
             None => &causes::first(self.sql, &format!("entry {index} {time_ms}"))
                 .map_err(Failure::Machine)?,
@@ -528,11 +531,11 @@ impl<'a> Answers<'a> {
     }
 
     fn change_workflow(&mut self, ask: &Ask<'_>) -> Result<serde_json::Value, Failure> {
-        if !self.sql.has_workflows() {
-            return Err(rejected(workflows::NEEDS_LEVEL));
+        if self.sql.has_first_schema() {
+            return Err(rejected(workflows::NOT_IN_FIRST_SCHEMA));
         }
         let start = ask.start.as_ref().map(|name| {
-            let args = arguments(name, ask.args, Sizes::of(self.sql))?;
+            let args = arguments(name, ask.args)?;
             Ok((name, self.next_cause(name, &args)?.unwrap_or_default(), args))
         });
         let (start, &Run { index, time_ms, .. }) = (start.transpose()?, self.run);
@@ -562,7 +565,12 @@ impl<'a> Answers<'a> {
             return Err(rejected("a request needs one of sql, timer, cancel and effect"));
         };
         ask.then.iter().try_for_each(|name| check_name(name))?;
-        let args = arguments(name, ask.args, Sizes::of(self.sql))?;
+        let max_bytes = if self.sql.has_first_schema() {
+            MAX_SENT_BYTES_IN_FIRST_SCHEMA
+        } else {
+            MAX_SENT_BYTES
+        };
+        let args = arguments_up_to(name, ask.args, max_bytes)?;
         let (at, time_ms) = (Position(self.run.index, self.number), self.run.time_ms);
         let cause = match ask.effect.as_ref().and(ask.key.as_ref()) {
             Some(key) => Some(effect_keys::claim(self.sql, (name, key), &args, time_ms)?),
@@ -639,19 +647,21 @@ pub(super) fn check_name(name: &str) -> Result<(), Failure> {
 }
 
 /// Checks the name of a function and its arguments, and returns these as they are stored.
-pub(super) fn arguments(
+pub(super) fn arguments(name: &str, args: Option<&RawValue>) -> Result<Box<RawValue>, Failure> {
+    arguments_up_to(name, args, MAX_SENT_BYTES)
+}
+
+fn arguments_up_to(
     name: &str,
     args: Option<&RawValue>,
-    most: Sizes,
+    max_bytes: usize,
 ) -> Result<Box<RawValue>, Failure> {
     check_name(name)?;
     let args =
         tables::arguments(args.map(RawValue::get).filter(|it| *it != "null").unwrap_or("{}"));
-    args.ok().filter(|it| it.get().len() <= most.value).ok_or_else(|| {
-        let detail = format!(
-            "the arguments of {name} must be an object of at most {} KiB",
-            most.value >> 10
-        );
+    args.ok().filter(|it| it.get().len() <= max_bytes).ok_or_else(|| {
+        let detail =
+            format!("the arguments of {name} must be an object of at most {} KiB", max_bytes >> 10);
         Failure::Rejected { kind: INVALID_VALUE, code: 0, detail }
     })
 }

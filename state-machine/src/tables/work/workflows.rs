@@ -23,7 +23,6 @@ mod journal;
 mod length;
 mod replay;
 
-use protocol::machine::versions::Version;
 use rusqlite::{OptionalExtension, Result, Row, params};
 use serde::Serialize;
 use serde_json::json;
@@ -37,7 +36,8 @@ use super::{json_at, newer, number_at};
 use crate::tables::schema::Declaration;
 use crate::tables::sql::Sql;
 
-pub(super) const NEEDS_LEVEL: &str =
+/// An old entry has had this answer, so the text stays.
+pub(super) const NOT_IN_FIRST_SCHEMA: &str =
     "workflows need level 12: upgrade all nodes, and release the level if you hold it";
 pub(crate) const ASKS_NOTHING: &str =
     "the function of a workflow has no transaction; use flow.call";
@@ -93,20 +93,6 @@ pub(crate) enum State {
     Ended,
 }
 
-/// Gives the tables what level 12 needs, as a write of the present entry.
-pub(crate) fn begin(sql: &Sql, cluster: u128, version: Option<Version>) -> Result<()> {
-    add_tables(sql)?;
-    if let Some(journal) = sql.journal.borrow_mut().as_mut() {
-        journal.writes.adds_workflows = true;
-    }
-    let facts = params![format!("{cluster:032x}"), version.map(|it| it.to_string())];
-    sql.change("INSERT INTO outrigger_facts (origin, version) VALUES (?, ?)", facts).map(drop)
-}
-
-pub(crate) fn add_tables(sql: &Sql) -> Result<()> {
-    sql.extend_own_tables(include_str!("workflows.sql"))
-}
-
 pub(crate) fn keep_ms(declaration: &Declaration, name: &str) -> u64 {
     declaration.workflows.get(name).and_then(|it| it.keep_ms).unwrap_or(KEEP_MS)
 }
@@ -143,22 +129,16 @@ pub(crate) fn describe(sql: &Sql, id: &str) -> Result<Option<String>> {
 
 /// Returns the name of a workflow that is running, and the bytes that a replay would read. It reads no long value.
 pub(crate) fn weigh(sql: &Sql, id: &str) -> Result<Option<(String, usize)>> {
-    let select = if sql.has_editions() {
-        "SELECT name, octet_length(args) + (SELECT coalesce(sum(octet_length(s.args) + coalesce(octet_length(value), 0) \
-         + coalesce(octet_length(detail), 0) + coalesce(octet_length(refusal_data), 0)), 0) FROM outrigger_steps s WHERE workflow = w.id) \
-         FROM outrigger_workflows w WHERE id = ? AND state = 'running'"
-    } else {
-        "SELECT name, octet_length(args) + (SELECT coalesce(sum(octet_length(s.args) + coalesce(octet_length(value), 0) \
-         + coalesce(octet_length(detail), 0)), 0) FROM outrigger_steps s WHERE workflow = w.id) \
-         FROM outrigger_workflows w WHERE id = ? AND state = 'running'"
-    };
+    let select = "SELECT name, octet_length(args) + (SELECT coalesce(sum(octet_length(s.args) + coalesce(octet_length(value), 0) \
+                  + coalesce(octet_length(detail), 0) + coalesce(octet_length(refusal_data), 0)), 0) FROM outrigger_steps s WHERE workflow = w.id) \
+                  FROM outrigger_workflows w WHERE id = ? AND state = 'running'";
     let read =
         |row: &Row<'_>| Ok((row.get(0)?, number_at(row, 1)?.try_into().unwrap_or(usize::MAX)));
     sql.own(select)?.query_one([id], read).optional()
 }
 
 pub(super) fn next_deletion(sql: &Sql) -> Result<Option<u64>> {
-    if !sql.has_workflows() {
+    if sql.has_first_schema() {
         return Ok(None);
     }
     let first = "SELECT delete_ms FROM outrigger_workflows WHERE delete_ms IS NOT NULL ORDER BY delete_ms LIMIT 1";

@@ -10,7 +10,7 @@ use super::{Manner, Plans, Step};
 use crate::machine::{CommandResult, Event, Position};
 use crate::tables::work::origins::{self, Paused};
 use crate::tables::work::workflows::{self, State};
-use crate::tables::work::{self, DISCARD_EFFECT, effect_keys, key, newer, number_at, pauses};
+use crate::tables::work::{self, DISCARD_EFFECT, effect_keys, key, number_at, pauses};
 
 /// A row of `outrigger_effects`.
 struct Queued {
@@ -31,7 +31,7 @@ impl Queued {
             id: row.get(8)?,
             step: row.get::<_, Option<String>>(9)?.zip(row.get(10)?),
             is_withdrawn: row.get::<_, Option<bool>>(11)?.is_some(),
-            origins: newer(row, 12)?,
+            origins: row.get(12)?,
         })
     }
 }
@@ -114,10 +114,6 @@ impl<M: Manner> Step<'_, M> {
         let Some(Queued { name, time_ms, id: Some(id), origins, .. }) = self.queued(at)? else {
             return Ok(false);
         };
-        if !sql.has_origins() {
-            // No command could free it afterwards.
-            return effect_keys::free(sql, &id).map(|_| false);
-        }
 
         let pauses = self.tables.pauses.iter();
         let of_effect =
@@ -151,11 +147,7 @@ impl<M: Manner> Step<'_, M> {
 
     /// For a single workflow. Its effects are only withdrawn, so their outcome functions still hear of that.
     pub(super) fn drop_workflow(&mut self, id: &str, keep_ms: u64) -> Result<()> {
-        if self.tables.sql.has_origins() {
-            self.effects_of(id)?
-                .into_iter()
-                .try_for_each(|at| self.free_untried_key(at).map(drop))?;
-        }
+        self.effects_of(id)?.into_iter().try_for_each(|at| self.free_untried_key(at).map(drop))?;
         self.agent().drop_workflow(id, keep_ms)
     }
 

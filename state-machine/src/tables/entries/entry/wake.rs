@@ -17,7 +17,7 @@ use crate::tables::sql::Failure;
 use crate::tables::work::numbers::Ending;
 use crate::tables::work::origins::{self, Paused};
 use crate::tables::work::workflows::{self, Next, Outcome, Refused, Unfit, Workflow};
-use crate::tables::work::{self, End, Kind, Run, Sizes, Task};
+use crate::tables::work::{self, End, Kind, MAX_JOURNAL_BYTES, Run, Task};
 
 /// Most replays for one command, event or timer. The others wait for a later entry, so that commands get their turn.
 const REPLAYS: usize = 32;
@@ -162,7 +162,7 @@ impl<M: Manner> Step<'_, M> {
             if self.is_paused(&its_name) {
                 break Halt::Paused(its_name);
             } else if bytes > MAX_READ_BYTES {
-                break Halt::Fails(Unfit::TooLong(Sizes::of(&self.tables.sql).journal).to_string());
+                break Halt::Fails(Unfit::TooLong(MAX_JOURNAL_BYTES).to_string());
             }
             if !self.budget.spend(bytes) {
                 break Halt::Later;
@@ -305,7 +305,7 @@ impl<M: Manner> Step<'_, M> {
             End::Value(value) => Ok(Ok(String::from_utf8_lossy(&value).into_owned())),
             End::Refused(Refusal { error: kind, detail, .. }) => {
                 let data = run.remarks.into_inner().and_then(|it| it.refusal_data);
-                let refused = Refused { kind, detail, data }.checked(Sizes::of(&self.tables.sql));
+                let refused = Refused { kind, detail, data }.checked();
                 refused.map(Err).map_err(|unfit| fails(unfit.to_string()))
             }
             End::Raised(error) | End::Failed(error) => Err(fails(error)),

@@ -16,7 +16,7 @@ const SCHEMA: &str = "
     INSERT INTO child VALUES (1, 'b', 0);
     INSERT INTO derived VALUES (0);";
 /// At this level, SQLite checks all keys.
-const CHECKS_ALL: Level = 13;
+const CHECKS_ALL: Level = 11;
 const TRIGGER: &str = "CREATE TRIGGER t AFTER INSERT ON other BEGIN DELETE FROM parent; END;";
 
 /// Its tables have a broken key if `is_broken`, which no migration could have left.

@@ -12,10 +12,9 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::machine::{Entry, Event};
-use crate::tables::entries::Fault;
 use crate::tables::sql::tokens;
 use crate::tables::work::{Broken, End, Reply, Rules, Run};
-use crate::tables::{DIRECTORY, Tables};
+use crate::tables::{DIRECTORY, Fault, Tables};
 
 /// In the year 2001.
 const ENTRY_MS: u64 = 1_000_000_000_000;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use protocol::machine::failure::one_line;
-use rusqlite::{OptionalExtension, Result, Row, ToSql, params};
+use rusqlite::{OptionalExtension, Result, Row, params};
 use serde_json::json;
 use serde_json::value::RawValue;
 
@@ -16,7 +16,7 @@ use super::{Outcome, State, state};
 use crate::machine::{Event, Position};
 use crate::tables::sql::{Failure, INVALID_VALUE, Sql};
 use crate::tables::work::run::{MAX_TIME_MS, check_name};
-use crate::tables::work::{self, NewEffect, Sizes, Task, causes, effect_keys, key};
+use crate::tables::work::{self, MAX_SENT_BYTES, NewEffect, Task, causes, effect_keys, key};
 
 const MAX_ID_BYTES: usize = 200;
 /// Most messages that a workflow has not received yet.
@@ -98,11 +98,10 @@ impl Agent<'_> {
 
     pub(crate) fn send(&mut self, id: &str, name: &str, message: &RawValue) -> Result<(), Failure> {
         check_name(name)?;
-        let most = Sizes::of(self.sql).value;
-        if message.get().len() > most {
+        if message.get().len() > MAX_SENT_BYTES {
             return Err(rejected(
                 INVALID_VALUE,
-                format!("the message {name} has more than {} KiB", most >> 10),
+                format!("the message {name} has more than {} KiB", MAX_SENT_BYTES >> 10),
             ));
         }
         let detail = match state(self.sql, id).map_err(Failure::Machine)? {
@@ -150,7 +149,7 @@ impl Agent<'_> {
                       WHERE id = ? AND state IN ('failed', 'parked') AND withdrawn IS NOT NULL";
         let found: Option<(String, u32)> =
             self.sql.own(select)?.query_one([id], |row| row.try_into()).optional()?;
-        let Some((parent, step)) = found.filter(|_| self.sql.has_editions()) else { return Ok(()) };
+        let Some((parent, step)) = found else { return Ok(()) };
         self.sql
             .change("UPDATE outrigger_workflows SET parent = NULL WHERE id = ?", params![id])?;
         self.end_step(&parent, step, Err(cancelled()))
@@ -205,7 +204,7 @@ impl Agent<'_> {
         }
         let [entry, number] = key(self.next_position());
         // The proof at a switch must read it.
-        self.sql.has_editions().then(|| self.note_move(id)).transpose()?;
+        self.note_move(id)?;
         let insert = "INSERT INTO outrigger_messages VALUES (?, ?, ?, ?, ?, ?)";
         self.sql.change(insert, params![id, entry, number, name, self.now(), message]).map(|_| true)
     }
@@ -267,12 +266,7 @@ impl Agent<'_> {
         let data = outcome.as_ref().err().and_then(Refused::data);
         let update =
             "UPDATE outrigger_steps SET refusal_data = ? WHERE workflow = ? AND number = ?";
-        data.map_or(Ok(()), |data| self.change_newer(update, params![data, id, number]))
-    }
-
-    /// Writes a column that the tables have only from level 13 on.
-    fn change_newer(&self, update: &'static str, values: &[&dyn ToSql]) -> Result<()> {
-        self.sql.has_editions().then(|| self.sql.change(update, values)).transpose().map(drop)
+        data.map_or(Ok(()), |data| self.sql.change(update, params![data, id, number]).map(drop))
     }
 
     pub(crate) fn withdraw_for_cancellation(&mut self, id: &str) -> Result<()> {
@@ -320,16 +314,8 @@ impl Agent<'_> {
         cause: &str,
         parent: Option<(&str, u32)>,
     ) -> Result<bool> {
-        let insert = if self.sql.has_origins() {
-            "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args, edition, began, origins) \
-             SELECT ?1, ?2, 'running', ?3, ?4, ?5, ?6, ?7, ?8, edition, ?3, ?9 FROM outrigger_facts"
-        } else if self.sql.has_editions() {
-            "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args, edition) \
-             SELECT ?, ?, 'running', ?, ?, ?, ?, ?, ?, edition FROM outrigger_facts"
-        } else {
-            "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args) \
-             VALUES (?, ?, 'running', ?, ?, ?, ?, ?, ?)"
-        };
+        let insert = "INSERT OR IGNORE INTO outrigger_workflows (id, name, state, moved, started_ms, parent, parent_step, cause, args, edition, began, origins) \
+                      SELECT ?1, ?2, 'running', ?3, ?4, ?5, ?6, ?7, ?8, edition, ?3, ?9 FROM outrigger_facts";
         let (parent, step) = parent.unzip();
         let values = params![
             id,
@@ -342,7 +328,6 @@ impl Agent<'_> {
             args.get(),
             self.origins
         ];
-        let values = if self.sql.has_origins() { values } else { &values[..8] };
         let is_new = self.sql.change(insert, values)? > 0;
         self.woken.extend(is_new.then(|| id.to_owned()));
         Ok(is_new)
@@ -350,14 +335,10 @@ impl Agent<'_> {
 
     /// A later proof must look at this workflow again.
     pub(crate) fn note_move(&mut self, id: &str) -> Result<()> {
-        let update = if self.sql.has_origins() {
-            "UPDATE outrigger_workflows SET moved = ?1, \
-             continued = CASE WHEN moved < (SELECT max(first) FROM outrigger_versions) THEN substr(coalesce(continued, '') \
-             || coalesce((SELECT version || ' ' FROM outrigger_versions WHERE first <= moved ORDER BY first DESC LIMIT 1), ''), -8 * 17) \
-             ELSE continued END WHERE id = ?2 AND moved <> ?1"
-        } else {
-            "UPDATE outrigger_workflows SET moved = ?1 WHERE id = ?2 AND moved <> ?1"
-        };
+        let update = "UPDATE outrigger_workflows SET moved = ?1, \
+                      continued = CASE WHEN moved < (SELECT max(first) FROM outrigger_versions) THEN substr(coalesce(continued, '') \
+                      || coalesce((SELECT version || ' ' FROM outrigger_versions WHERE first <= moved ORDER BY first DESC LIMIT 1), ''), -8 * 17) \
+                      ELSE continued END WHERE id = ?2 AND moved <> ?1";
         self.sql.change(update, params![self.index.cast_signed(), id]).map(drop)
     }
 
@@ -365,7 +346,7 @@ impl Agent<'_> {
         if changes.at.keys().any(|name| !workflow.changed_at.contains_key(name)) {
             let all: BTreeMap<_, _> = changes.at.iter().chain(&workflow.changed_at).collect();
             let update = "UPDATE outrigger_workflows SET changed_at = ? WHERE id = ?";
-            self.change_newer(update, params![json!(all).to_string(), workflow.id])?;
+            self.sql.change(update, params![json!(all).to_string(), workflow.id])?;
         }
         let new = changes
             .are_new
@@ -389,11 +370,7 @@ impl Agent<'_> {
         outcome: &Outcome,
     ) -> Result<()> {
         let ([value, refusal, detail], number) = (columns(outcome), workflow.next_number());
-        let insert = if self.sql.has_editions() {
-            "INSERT INTO outrigger_steps VALUES (?1, ?2, ?2, 0, 'call', ?3, ?4, ?4, NULL, NULL, ?5, ?6, ?7, ?8, ?9, NULL)"
-        } else {
-            "INSERT INTO outrigger_steps VALUES (?1, ?2, ?2, 0, 'call', ?3, ?4, ?4, NULL, NULL, ?5, ?6, ?7, ?8)"
-        };
+        let insert = "INSERT INTO outrigger_steps VALUES (?1, ?2, ?2, 0, 'call', ?3, ?4, ?4, NULL, NULL, ?5, ?6, ?7, ?8, ?9, NULL)";
         let (now, args) = (self.now(), call.args().get());
         let values = params![
             workflow.id,
@@ -406,16 +383,9 @@ impl Agent<'_> {
             detail,
             wait.compensates
         ];
-        self.add_step(insert, values)?;
+        self.sql.change(insert, values)?;
         note_length(self.sql, &workflow.id, number)?;
         self.note_refusal_data(&workflow.id, number, outcome)
-    }
-
-    /// The last value is that of `compensates`.
-    fn add_step(&self, insert: &'static str, values: &[&dyn ToSql]) -> Result<()> {
-        self.sql
-            .change(insert, &values[..values.len() - usize::from(!self.sql.has_editions())])
-            .map(drop)
     }
 
     /// Call it before [`Self::begin_wait`].
@@ -438,13 +408,9 @@ impl Agent<'_> {
             } else {
                 None
             };
-            let insert = if self.sql.has_editions() {
-                "INSERT INTO outrigger_steps VALUES (?, ?, ?, ?, ?, ?, ?, NULL, NULL, ?, ?, NULL, NULL, NULL, ?, NULL)"
-            } else {
-                "INSERT INTO outrigger_steps VALUES (?, ?, ?, ?, ?, ?, ?, NULL, NULL, ?, ?, NULL, NULL, NULL)"
-            };
+            let insert = "INSERT INTO outrigger_steps VALUES (?, ?, ?, ?, ?, ?, ?, NULL, NULL, ?, ?, NULL, NULL, NULL, ?, NULL)";
             let (kind, args) = (step.kind.name(), step.args().get());
-            self.add_step(
+            self.sql.change(
                 insert,
                 params![
                     id,
@@ -580,7 +546,7 @@ impl Agent<'_> {
         self.sql.change("DELETE FROM outrigger_steps WHERE workflow = ?", params![id])?;
         forget_length(self.sql, id)?;
         let update = "UPDATE outrigger_workflows SET changed_at = NULL, edition = (SELECT edition FROM outrigger_facts) WHERE id = ?";
-        self.change_newer(update, params![id])?;
+        self.sql.change(update, params![id])?;
         let update = "UPDATE outrigger_workflows SET args = ?, cause = ?, started_ms = ?, changes = '[]', is_cancelled = is_cancelled AND ? WHERE id = ?";
         self.sql
             .change(
@@ -603,7 +569,7 @@ impl Agent<'_> {
         };
         if workflow.is_owed_cancellation() && state != "cancelled" {
             let update = "UPDATE outrigger_workflows SET cancelled_too_late = 1 WHERE id = ?";
-            self.change_newer(update, params![workflow.id])?;
+            self.sql.change(update, params![workflow.id])?;
         }
         self.end(&workflow.id, state, outcome, keep_ms)
     }

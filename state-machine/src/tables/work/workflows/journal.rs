@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 
 use super::replay::{NewStep, NewWait};
 use crate::tables::sql::Sql;
-use crate::tables::work::{Sizes, causes, json_at, number_at};
+use crate::tables::work::{causes, json_at, newer, number_at};
 
 /// The value of `withdrawn` for a step that another step of its wait has beaten.
 pub(super) const LOST: &str = "lost";
@@ -41,8 +41,6 @@ pub(crate) struct Workflow {
     pub(super) cause: String,
     #[serde(skip)]
     is_cancelled: bool,
-    #[serde(skip)]
-    pub(super) most: Sizes,
 }
 
 /// The steps that the function waits for at one time.
@@ -129,68 +127,61 @@ impl Kind {
 impl Workflow {
     /// `None` if it does not exist, is halted, or has ended.
     pub(crate) fn running(sql: &Sql, id: &str) -> Result<Option<Self>> {
-        let select = if sql.has_editions() {
-            "SELECT name, args, started_ms, changes, cause, is_cancelled, parent IS NOT NULL, edition, coalesce(changed_at, '{}') \
-             FROM outrigger_workflows WHERE id = ? AND state = 'running'"
-        } else {
-            "SELECT name, args, started_ms, changes, cause, is_cancelled, 0, NULL, '{}' FROM outrigger_workflows WHERE id = ? AND state = 'running'"
-        };
+        // A proof also reads tables that lack the last columns.
+        let select = "SELECT * FROM outrigger_workflows WHERE id = ? AND state = 'running'";
         let read = |row: &Row<'_>| {
+            let changed_at: String = newer(row, 16)?.unwrap_or_default();
             Ok(Self {
                 id: id.to_owned(),
-                name: row.get(0)?,
-                args: json_at(row, 1)?,
-                started_ms: number_at(row, 2)?,
-                changes: serde_json::from_str(row.get_ref(3)?.as_str()?).unwrap_or_default(),
+                name: row.get(1)?,
+                args: json_at(row, 12)?,
+                started_ms: number_at(row, 4)?,
+                changes: serde_json::from_str(row.get_ref(11)?.as_str()?).unwrap_or_default(),
                 waits: Vec::new(),
-                cause: row.get(4)?,
-                is_cancelled: row.get(5)?,
-                is_child: row.get(6)?,
-                edition: row.get(7)?,
-                changed_at: serde_json::from_str(row.get_ref(8)?.as_str()?).unwrap_or_default(),
-                most: Sizes::of(sql),
+                cause: row.get(10)?,
+                is_cancelled: row.get(7)?,
+                is_child: row.get_ref(8)? != ValueRef::Null,
+                edition: newer(row, 15)?,
+                changed_at: serde_json::from_str(&changed_at).unwrap_or_default(),
             })
         };
         let Some(mut it) = sql.own(select)?.query_one([id], read).optional()? else {
             return Ok(None);
         };
-        let select = if sql.has_editions() {
-            "SELECT number, number = wait, is_first, kind, name, args, value, refusal, detail, ended_ms, withdrawn, compensates, refusal_data \
-             FROM outrigger_steps WHERE workflow = ? ORDER BY number"
-        } else {
-            "SELECT number, number = wait, is_first, kind, name, args, value, refusal, detail, ended_ms, withdrawn, NULL, NULL \
-             FROM outrigger_steps WHERE workflow = ? ORDER BY number"
-        };
-        let mut select = sql.own(select)?;
+        let mut select =
+            sql.own("SELECT * FROM outrigger_steps WHERE workflow = ? ORDER BY number")?;
         let mut rows = select.query([id])?;
         while let Some(row) = rows.next()? {
-            if row.get(1)? {
+            let number = row.get(1)?;
+            let first_of_wait: u32 = row.get(2)?;
+            if number == first_of_wait {
                 it.waits.push(Wait {
-                    first: row.get(2)?,
+                    first: row.get(3)?,
                     ended_ms: None,
                     winner: None,
-                    compensates: row.get(11)?,
+                    compensates: newer(row, 14)?,
                     steps: Vec::new(),
                 });
             }
             let json = |column| {
-                let is_there = row.get_ref(column)? != ValueRef::Null;
+                let is_there =
+                    column < row.as_ref().column_count() && row.get_ref(column)? != ValueRef::Null;
                 is_there.then(|| json_at(row, column)).transpose()
             };
-            let (refusal, data): (Option<String>, _) = (row.get(7)?, json(12)?);
+            let (refusal, data): (Option<String>, _) = (row.get(12)?, json(15)?);
             let step = Step {
-                number: row.get(0)?,
-                kind: Kind::at(row, 3)?,
-                name: row.get(4)?,
-                args: json_at(row, 5)?,
-                value: json(6)?,
-                refused: refusal.zip(row.get(8)?).map(|(kind, detail)| Refused {
+                number,
+                kind: Kind::at(row, 4)?,
+                name: row.get(5)?,
+                args: json_at(row, 10)?,
+                value: json(11)?,
+                refused: refusal.zip(row.get(13)?).map(|(kind, detail)| Refused {
                     kind,
                     detail,
                     data,
                 }),
-                ended_ms: row.get::<_, Option<i64>>(9)?.map(i64::cast_unsigned),
-                withdrawn: row.get(10)?,
+                ended_ms: row.get::<_, Option<i64>>(7)?.map(i64::cast_unsigned),
+                withdrawn: row.get(8)?,
             };
             if let Some(wait) = it.waits.last_mut() {
                 wait.steps.push(step);

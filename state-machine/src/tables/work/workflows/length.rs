@@ -11,7 +11,7 @@ const MAX_NAMED: usize = 5;
 
 /// The journal of a workflow has got the step with this number.
 pub(super) fn note_length(sql: &Sql, id: &str, number: u32) -> Result<()> {
-    if number >= LONG_STEPS && sql.has_origins() {
+    if number >= LONG_STEPS {
         let update = "UPDATE outrigger_workflows SET is_long = 1 WHERE id = ? AND is_long IS NULL";
         sql.change(update, params![id])?;
     }
@@ -20,11 +20,8 @@ pub(super) fn note_length(sql: &Sql, id: &str, number: u32) -> Result<()> {
 
 /// Its journal is empty again.
 pub(super) fn forget_length(sql: &Sql, id: &str) -> Result<()> {
-    if sql.has_origins() {
-        let update = "UPDATE outrigger_workflows SET is_long = NULL WHERE id = ? AND is_long";
-        sql.change(update, params![id])?;
-    }
-    Ok(())
+    let update = "UPDATE outrigger_workflows SET is_long = NULL WHERE id = ? AND is_long";
+    sql.change(update, params![id]).map(drop)
 }
 
 /// Returns a long workflow of each function that has one. It reads one row for each, however many there are.
@@ -36,7 +33,7 @@ pub(crate) fn long_workflows(sql: &Sql) -> Result<Vec<LongWorkflow>> {
         |row: &Row<'_>| Ok(LongWorkflow { name: row.get(0)?, id: row.get(1)?, steps: row.get(2)? });
 
     let mut found = Vec::<LongWorkflow>::new();
-    while sql.has_origins() && found.len() < MAX_NAMED {
+    while sql.has_present_schema() && found.len() < MAX_NAMED {
         let after = found.last().map_or("", |last| &last.name);
         let Some(workflow) = sql.own(next)?.query_map([after], read)?.next() else { break };
         found.push(workflow?);

@@ -13,7 +13,7 @@ use super::journal::{Kind, Refused, Step, Wait, Workflow};
 use crate::tables::sql::Failure;
 use crate::tables::work::causes::as_asked;
 use crate::tables::work::run::{End, arguments, check_name, even_null};
-use crate::tables::work::{MAX_DETAIL_BYTES, Sizes};
+use crate::tables::work::{MAX_DETAIL_BYTES, MAX_JOURNAL_BYTES, MAX_SENT_BYTES, long_result};
 
 /// Most names that a workflow gives to `changed`.
 const MAX_CHANGES: usize = 100;
@@ -115,15 +115,15 @@ impl NewWait {
         for step in &mut self.steps {
             // A sleep has no name.
             let name = if step.kind == Kind::Sleep { "sleep" } else { &step.name };
-            step.args = Some(arguments(name, step.args.as_deref(), workflow.most)?);
+            step.args = Some(arguments(name, step.args.as_deref())?);
             step.then.iter().try_for_each(|name| check_name(name))?;
         }
         let bytes = workflow.bytes()
             + self.steps.iter().map(|it| it.name.len() + it.args().get().len()).sum::<usize>();
         if workflow.next_number() as usize - 1 + self.steps.len() > MAX_STEPS as usize
-            || bytes > workflow.most.journal
+            || bytes > MAX_JOURNAL_BYTES
         {
-            return Err(Unfit::TooLong(workflow.most.journal));
+            return Err(Unfit::TooLong(MAX_JOURNAL_BYTES));
         }
         if self.steps.is_empty() {
             Err(Unfit::Invalid("a wait has no step".to_owned()))
@@ -135,13 +135,13 @@ impl NewWait {
 
 impl Refused {
     /// Returns the refusal of a program as a journal can hold it.
-    pub(crate) fn checked(mut self, most: Sizes) -> Result<Self, Unfit> {
+    pub(crate) fn checked(mut self) -> Result<Self, Unfit> {
         self.detail.truncate(self.detail.floor_char_boundary(MAX_DETAIL_BYTES));
         if !is_name(&self.kind) {
             "Refused".clone_into(&mut self.kind);
         }
-        if self.data().is_some_and(|it| it.len() > most.value) {
-            let (kind, kib) = (self.kind, most.value >> 10);
+        if self.data().is_some_and(|it| it.len() > MAX_SENT_BYTES) {
+            let (kind, kib) = (self.kind, MAX_SENT_BYTES >> 10);
             return Err(Unfit::Failed(format!(
                 "the attributes of {kind} have more than {kib} KiB"
             )));
@@ -240,12 +240,10 @@ impl Workflow {
     fn next(&self, answer: Answer) -> Result<Next, Unfit> {
         Ok(match answer {
             Answer { wait: Some(mut wait), .. } => wait.check(self).map(|()| Next::Wait(wait))?,
-            Answer { again: Some(args), .. } => {
-                Next::Again(arguments(&self.name, Some(&args), self.most)?)
-            }
-            Answer { refused: Some(refused), .. } => Next::Ends(Err(refused.checked(self.most)?)),
+            Answer { again: Some(args), .. } => Next::Again(arguments(&self.name, Some(&args))?),
+            Answer { refused: Some(refused), .. } => Next::Ends(Err(refused.checked()?)),
             Answer { result: Some(result), .. }
-                if let Some(why) = self.most.long_result(result.get().as_bytes()) =>
+                if let Some(why) = long_result(result.get().as_bytes()) =>
             {
                 return Err(Unfit::Failed(why));
             }

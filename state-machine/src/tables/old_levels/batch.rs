@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 use protocol::machine::calls::Trace;
 use protocol::machine::timers::Work;
 
-use super::Tables;
-use super::entry::{Manner, Plans, Step, kept};
+use super::own_tables;
 use crate::machine::{CommandResult, Entry, LogId, MAX_TRACES, MachineError, Position, is_work};
+use crate::tables::entries::Tables;
+use crate::tables::entries::entry::{Manner, Plans, Step, kept};
 use crate::tables::sql::{Sql, failure};
 use crate::tables::work::{self, Broken, End, Kind, Ran, Rules, Run, seed, too_slow};
 use crate::tables::{schema::migrations, storage::file::store_position};
@@ -73,6 +74,7 @@ impl Tables {
         rules: &dyn Rules,
         entries: &[Entry],
     ) -> Result<Vec<CommandResult>, Fault> {
+        self.check_level(entries).map_err(Fault::Machine)?;
         self.follow_level();
         // Only in a trial does a batch follow a run.
         if self.uncommitted.is_some() {
@@ -93,6 +95,19 @@ impl Tables {
                 Err(Stop::Fault(fault)) => return Err(fault),
             }
         }
+    }
+
+    /// Results begin at level 9. A log has later entries before that only if its program was broken while the level rose.
+    fn check_level(&self, entries: &[Entry]) -> Result<(), MachineError> {
+        let first_work = (self.applied.index + 1..).zip(entries).find(|(_, entry)| is_work(entry));
+        let (Some((index, _)), None) = (first_work, own_tables::for_entry_at(self.level)) else {
+            return Ok(());
+        };
+        Err(MachineError::UnknownFormat(format!(
+            "entry {index} has level {}, but the log does not keep what it has written. Open this data with release 0.1.22, \
+             run `outrigger snapshot`, and then use this release again",
+            self.level
+        )))
     }
 
     /// The entries before the first one with a time change nothing, so the migrations can pass them.
