@@ -127,6 +127,14 @@ fn merge_all(sql: &Sql, search: &str) -> Result<()> {
     // Statements that were prepared with the search would keep its old structure.
     sql.db.flush_prepared_statement_cache();
     sql.db.execute(&format!("UPDATE {data} SET block = ? WHERE id = 10"), [structure])?;
+
+    // A program can tell a search to forget more than it has learned. With such counts, FTS5 would not let the row go again.
+    let counts: Vec<u8> =
+        sql.db
+            .query_one(&format!("SELECT block FROM {data} WHERE id = 1"), [], |row| row.get(0))?;
+    let set_counts = format!("UPDATE {data} SET block = ? WHERE id = 1");
+    sql.db.execute(&set_counts, [Vec::<u8>::new()])?;
+
     sql.db.execute_batch("PRAGMA writable_schema = RESET")?;
     let select = r#"SELECT count(*), group_concat(printf('"%w"', name)) FROM pragma_table_info(?)"#;
     let (columns, names): (u16, String) =
@@ -137,7 +145,8 @@ fn merge_all(sql: &Sql, search: &str) -> Result<()> {
         &format!("INSERT INTO {name} ({name}, rowid, {names}) VALUES ('delete', {values})"),
         [],
     )?;
-    order(sql, search, "optimize")
+    order(sql, search, "optimize")?;
+    sql.db.execute(&set_counts, [counts]).map(drop)
 }
 
 /// Takes the record that [lists the segments](https://sqlite.org/fts5.html#the_structure_record_format) of an index, and returns it

@@ -549,6 +549,20 @@ fn restored_search_has_the_same_ranks() {
     }
 }
 
+/// The snapshot failed, and the tables then counted as damaged.
+#[test]
+fn search_that_has_forgotten_more_than_it_has_learned_gets_into_a_snapshot() {
+    let mut pair = Pair::new(SEARCH);
+    let forget = "INSERT INTO words (words, rowid, v) VALUES ('delete', 1, 'tea milk')";
+    pair.batch(&[json!(["catch", forget, {"effect": "mail"}])]);
+
+    for node in [&pair.leader, &pair.copy] {
+        let mut restored = copy();
+        restored.restore(&bytes(node.tables.storage.snapshot())).unwrap();
+        assert_eq!(restored.checksum(), node.checksum());
+    }
+}
+
 fn any_ask() -> impl Strategy<Value = Vec<Value>> {
     let asks = [
         "INSERT INTO t (v) VALUES ('a# b@')",
