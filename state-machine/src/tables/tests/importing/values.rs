@@ -144,7 +144,7 @@ fn table_that_only_looks_like_that_of_a_model_needs_a_decision_on_its_spelling()
 
 #[test]
 fn value_of_csv_or_json_lines_keeps_its_digits_and_its_type_or_is_refused() {
-    let mut pair = Pair::with("CREATE TABLE t (n REAL, code NUMBER, note TEXT, doc JSON)");
+    let mut pair = Pair::with("CREATE TABLE t (n REAL, code LABEL, note TEXT, doc JSON)");
     for (name, content, error) in [
         ("t.csv", "n\n12345678901234567.89\n", "would lose digits"),
         ("t.csv", "n\n9007199254740993\n", "would lose digits"),

@@ -76,15 +76,11 @@ fn number_beside_an_amount_never_silently_becomes_a_text() {
         let listed = "WITH w AS (SELECT n * 2500 AS m FROM a) SELECT m FROM w, a WHERE m = 2500 AND balance IN w";
         assert_eq!(asked(sql, listed, &[], false)["rows"], json!([[2500]]));
         assert_eq!(asked(sql, lesser, &[json!({"decimal": "1.5"})], true)["amounts"], json!([0]));
+        let refusal = asked(sql, lesser, &[json!({"decimal": "1.5"})], false)["rows"].to_string();
+        assert!(refusal.contains("Write decimal(…)"), "{refusal}");
 
         let star = "SELECT *, balance * 2 FROM a, sqlite_schema";
         assert_eq!(asked(sql, star, &[], true)["amounts"], json!([8]));
-    });
-    with_accounts(|sql| {
-        assert_eq!(
-            asked(sql, lesser, &[json!({"decimal": "1.5"})], false)["rows"],
-            json!([[1], [1.5]])
-        );
     });
 }
 
