@@ -45,9 +45,6 @@ pub const EDITIONS_LEVEL: Level = 13;
 /// From this level on, the tables know which version has begun each timer, effect and workflow.
 pub const ORIGINS_LEVEL: Level = 14;
 
-/// From this level on, ordinary arithmetic on amounts is exact.
-pub const AMOUNTS_LEVEL: Level = 14;
-
 /// Only the tables of a trial answer it: `true` if its version needs no change of the tables of its node.
 pub const FITS_QUERY: &str = "outrigger.fits";
 
