@@ -12,6 +12,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
@@ -42,6 +43,7 @@ OF_THE_GATE = {
     "11a38790/python-edition": ["load", "archive"],
 }
 
+HOUR_S = 3600
 # Below level 9, only a mark proves what a command has answered. A crash has taken the last marks of these sets, so
 # another release asks before it runs those commands again.
 UNMARKED = ["9c647e73/crashed-tables", "9c647e73/breaking-command"]
@@ -158,16 +160,29 @@ def as_recorded(found: Any, recorded: Any) -> Any:
     return found
 
 
-def lines_of(answer: Any, unsure_ticks: Sequence[str]) -> list[Any]:
+def unsure_rows(recording: Any) -> list[list[str]]:
+    """Returns the recorded rows that a running cluster may lack."""
+    if not recording.has_tables():
+        return []
+    # An idempotency key lasts for a day, so only the moments of an archive must still have it.
+    rows = next(iter(recording.answers.values()))["rows"]
+    unsure = [row for row in rows if row[0] == "outrigger_keys"]
+    unsure = [row for row in unsure if json.loads(row[1])[-1] / 1000 < time.time() + HOUR_S]
+    # Tables without the edition refuse a command that has no result, which its release would have run.
+    if not recording.names_edition:
+        unsure += [["ticks", json.dumps([name])] for name in recording.unanswered]
+    return unsure
+
+
+def lines_of(answer: Any, unsure: Sequence[list[str]]) -> list[Any]:
     """Returns the rows of an answer, or its lines. pytest shows at which item two lists differ."""
-    if not isinstance(answer, dict) or "rows" not in answer:
-        return json.dumps(answer, indent=1).splitlines()
-    left_out = [["ticks", json.dumps([name])] for name in unsure_ticks]
-    return [row for row in answer["rows"] if row not in left_out]
+    if isinstance(answer, dict) and "rows" in answer:
+        return [row for row in answer["rows"] if row not in unsure]
+    return json.dumps(answer, indent=1).splitlines()
 
 
 def check_answers(
-    ask: Callable[[str], Any], recorded: dict[str, Any], unsure: Sequence[str] = ()
+    ask: Callable[[str], Any], recorded: dict[str, Any], unsure: Sequence[list[str]] = ()
 ) -> None:
     assert recorded
     for question, answer in recorded.items():
@@ -221,11 +236,9 @@ def test_set_opens_with_the_answers_of_its_release(name: str, way: str) -> None:
         site.take_steps()
         question = next(iter(recording.answers))
         wait_until("the cluster answers", lambda: site.ask(question) is not None)
-        # Tables without the edition refuse a command that has no result, which its release would have run.
-        lacks_edition = recording.has_tables() and not recording.names_edition
-        check_answers(site.ask, recording.answers, recording.unanswered if lacks_edition else ())
+        check_answers(site.ask, recording.answers, unsure_rows(recording))
 
-        if lacks_edition:
+        if recording.has_tables() and not recording.names_edition:
             move_to_edition(site, recording)
         check_work_goes_on(site, recording, way)
 

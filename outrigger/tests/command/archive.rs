@@ -15,7 +15,7 @@ use crate::harness::process::Process;
 use crate::harness::wait::wait_until;
 
 /// Returns when its first backup has passed its restore test.
-pub(super) fn archiver(cluster: &Cluster, words: &[&str]) -> Process {
+fn archiver(cluster: &Cluster, words: &[&str]) -> Process {
     let log = cluster.path("archiver.log");
     drop(fs::remove_file(&log));
     let mut save = outrigger();

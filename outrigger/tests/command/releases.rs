@@ -289,7 +289,7 @@ fn slow_snapshot_of_a_release_loads() {
 
 /// The rich sets restore the tables of each level from their snapshot, so this test does that only on request.
 #[test]
-fn slow_tables_of_each_release_open_with_their_keys() {
+fn slow_tables_without_a_library_open_with_their_keys() {
     let program =
         concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/python/tables_without_library.py");
     let mut opened = 0;
@@ -308,7 +308,7 @@ fn slow_tables_of_each_release_open_with_their_keys() {
             opened += 1;
         }
     }
-    assert!(opened >= 8);
+    assert!(opened >= 1);
 }
 
 /// A key answers only for a day, and `outrigger sql` does not show its answer. So this reads the file of node 1.

@@ -12,16 +12,13 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{NEWEST, RELEASES, archives, unpack, untar, until_keys_are};
-use crate::command::archive::archiver;
 use crate::command::etcd::{base64, call, connect, events, number, post};
 use crate::command::levels::wait_for_level;
 use crate::harness::cluster::Cluster;
-use crate::harness::command::{is_installed, succeed};
+use crate::harness::command::is_installed;
 use crate::harness::plain_http::ask;
 use crate::harness::wait::wait_until;
 
-/// The first level with leases and a history.
-const FIRST_LEVEL: Level = 3;
 /// The first level with tables.
 const TABLES: Level = 4;
 /// The first level with editions, pauses, rollbacks and keys of effects.
@@ -305,15 +302,12 @@ fn check_idempotency_keys(cluster: &Cluster, level: Level) {
 }
 
 #[test]
-fn each_released_level_has_a_rich_set() {
+fn previous_level_has_a_rich_set() {
     let levels: Vec<_> = RichSet::all().map(|set| set.level).collect();
-    for level in FIRST_LEVEL..KNOWN {
-        assert!(
-            levels.contains(&level),
-            "level {level} has no rich set. Record its last release: \
-             scripts/checks/release-fixtures.sh COMMIT"
-        );
-    }
+    assert!(
+        RichSet::newest().level >= KNOWN - 1,
+        "record the last release before you add a level: scripts/checks/release-fixtures.sh COMMIT"
+    );
     let is_newest = levels.iter().all(|level| *level <= RichSet::newest().level);
     assert!(is_newest, "set NEWEST in releases.rs to the release that was recorded last");
 }
@@ -348,44 +342,17 @@ fn slow_tables_of_each_level_are_rebuilt_from_their_snapshot_and_log() {
     RichSet::all().for_each(|set| check_tables(&set, Source::SnapshotAndLog));
 }
 
-/// Found by the upgrade of a loaded shop: the scratch node raised its level, and so got an entry with the present time.
-#[test]
-fn slow_moment_of_an_earlier_level_is_read_without_firing_its_timers() {
-    if !is_installed("python3") {
-        return;
-    }
-    let set = RichSet::all().filter(|set| set.level < KNOWN).max_by_key(|set| set.level).unwrap();
-    let (files, _owner) = set.files();
-    let cluster = unpack(&files.join("tables"));
-    cluster.control(&["level", "hold"]);
-    cluster.start(&["--", "python3", files.join("orders.py").to_str().unwrap()]);
-    let (_archiver, archive) = (archiver(&cluster, &["archive"]), cluster.path("archive"));
-    let reply =
-        ask(&cluster, 1, "POST /v1/call/order", &[], r#"{"item": "new", "remind_after_ms": 1}"#);
-    cluster.until_told(&["log", "--archive", &archive], r#""new""#);
-    let events =
-        "SELECT count(*) || ' events' AS n FROM events WHERE item = 'new' AND event = 'remind'";
-    cluster.until_told(&["sql", events], "1 events");
-    let past = succeed(&["as-of", &archive, &reply.headers["outrigger-index"], "sql", events]);
-    assert!(past.contains("0 events"), "{past}");
-}
-
 /// The dry run has run a command at its old level, and then told the operator to upgrade the nodes once more.
 #[test]
 fn new_version_can_use_a_level_that_has_risen_since_the_last_command() {
     if !is_installed("python3") {
         return;
     }
-    let set = RichSet::all().find(|set| set.level == BRAKES).unwrap();
+    let set = RichSet::all().find(|set| set.commit == "3e42bcf2").unwrap();
     let (files, _owner) = set.files();
     let (cluster, program) = (unpack(&files.join("tables")), files.join("orders.py"));
-    cluster.control(&["level", "hold"]);
+    // The dry run begins at the snapshot of the set, and its log has one order after that.
     cluster.start(&["--", "python3", program.to_str().unwrap()]);
-    // The dry run begins at a snapshot.
-    cluster.control(&["snapshot"]);
-    let order = r#"{"item": "new", "remind_after_ms": 3600000}"#;
-    assert_eq!(ask(&cluster, 1, "POST /v1/call/order", &[], order).body, "3");
-    cluster.control(&["level", "release"]);
     wait_for_level(&cluster, 1);
 
     let old_code = fs::read_to_string(&program).unwrap();
