@@ -105,8 +105,17 @@ impl Trial {
 
     /// Returns what its program runs on.
     pub(super) async fn surroundings(&self) -> Result<Surroundings> {
+        Ok(self.describe().await?.surroundings)
+    }
+
+    /// Whether it may run on its data. Tables that have run without the edition admit only a version that names it.
+    pub(super) async fn is_admitted(&self) -> Result<bool> {
+        Ok(self.describe().await?.not_admitted.is_none())
+    }
+
+    async fn describe(&self) -> Result<Description> {
         let answer = self.ask(MachineRequest::Call(Call::Describe(BOOT))).await?;
-        Ok(Description::decode(answer).context("its description is invalid")?.surroundings)
+        Description::decode(answer).context("its description is invalid")
     }
 
     /// Whether it lists its timers, fires one on request, and tells what it has refused.

@@ -18,6 +18,7 @@ mod present;
 
 use std::time::Duration;
 
+use state_machine::step_to_edition;
 use tokio::task::spawn_blocking;
 
 use self::present::Present;
@@ -32,6 +33,8 @@ use crate::supervisor::control::Description;
 
 /// The dry run begins about so many entries ago, if the node has a snapshot from then.
 const ENTRIES: usize = 20_000;
+const NOT_ADMITTED: &str = "the old version has run without the edition, and this release runs no command with it. \
+    So only your tests show whether the edition changes an answer.";
 
 /// Prints what the dry run of any program finds.
 pub(super) async fn show(
@@ -75,16 +78,26 @@ async fn run(
         Some(now) => now,
         None => comparison::read(change).await?.1,
     };
-    match Box::pin(load_both(change, node, &now)).await? {
-        (Ok(old), new) => {
-            let pair = Pair { trials: [old, new], at: Point::before(&now) };
-            drop(now);
-            Box::pin(present.try_both(pair, &rest.commands, rest.first_entry)).await
+    let (old, new) = Box::pin(load_both(change, node, &now)).await?;
+    let at = Point::before(&now);
+    drop(now);
+
+    let why_alone = match old {
+        Ok(old) if old.is_admitted().await.unwrap_or(true) => {
+            if let Some(notice) = &rest.notice {
+                print(notice);
+            }
+            let pair = Pair { trials: [old, new], at };
+            return Box::pin(present.try_both(pair, &rest.commands, rest.first_entry)).await;
         }
-        (Err(fault), new) => {
-            Box::pin(present.try_new_alone(&new, Point::before(&now), &fault)).await
-        }
-    }
+        Err(fault) if !lacks_edition(node) => format!("the old version {fault}"),
+        Ok(_) | Err(_) => NOT_ADMITTED.to_owned(),
+    };
+    Box::pin(present.try_new_alone(&new, at, &why_alone)).await
+}
+
+fn lacks_edition(node: &Node) -> bool {
+    step_to_edition(&node.description.directory).is_ok_and(|step| step.is_some())
 }
 
 /// What the past leaves to do on the present data.
@@ -96,6 +109,8 @@ struct Rest {
     commands: Vec<Recorded>,
     /// The first entry that was looked at, if the past and `commands` both count.
     first_entry: Option<u64>,
+    /// Tells why `commands` run on the present data.
+    notice: Option<String>,
 }
 
 /// Runs recent entries on the data that they have met, as far as that is possible.
@@ -116,28 +131,27 @@ async fn try_past(
     let has_failed = findings.comparison.failure.is_some();
     match outcome {
         Ok(_) if is_log_long && !has_failed => {
-            print(
-                "The newest commands run on the present data, where many are refused early. The reason: \
-                 the log since the last snapshot is too long to repeat\n",
-            );
+            let notice = "The newest commands run on the present data, where many are refused early. The reason: \
+                the log since the last snapshot is too long to repeat\n";
             let Comparison { time_left, gaps, .. } = &mut findings.comparison;
             *time_left += kept_time;
             gaps.extend(history.gap());
 
             let first_entry = Some(history.start().index.0 + 1);
-            Rest { pair: None, commands: history.into_later(), first_entry }
+            let notice = Some(notice.to_owned());
+            Rest { pair: None, commands: history.into_later(), first_entry, notice }
         }
         Ok(pair) => Rest { pair, ..Rest::default() },
         Err(_) if has_failed => Rest::default(),
         Err(why) => {
-            print(&format!(
+            let notice = Some(format!(
                 "The commands run on the present data, where many are refused early. The reason: {}\n",
                 why.to_string().lines().collect::<Vec<_>>().join(" ")
             ));
             findings.begin_again(limit);
 
             let commands = spawn_blocking(move || history.newest_commands(ENOUGH_COMMANDS)).await;
-            Rest { commands: commands.unwrap_or_default(), ..Rest::default() }
+            Rest { commands: commands.unwrap_or_default(), notice, ..Rest::default() }
         }
     }
 }

@@ -29,6 +29,7 @@ const SLOW_MIGRATION: Duration = Duration::from_millis(100);
 const SLOW_RUNS: usize = 2;
 /// About so many bytes of writes are repeated in one request.
 const REPEATED_BYTES: usize = 1 << 20;
+const WITHOUT_EDITION: &str = "the earlier data is from before the tables had the edition";
 
 /// Returns the versions if they have come to the present data, unchanged. The error says why the past cannot be used.
 pub(super) async fn run(
@@ -39,11 +40,19 @@ pub(super) async fn run(
 ) -> Result<Option<Pair>> {
     let runs = history.runs.as_ref().context("the log lacks what some entries have written")?;
     let loaded = Box::pin(load_both(change, node, history)).await;
+    // The error would advise the step to the edition, which the operator has taken since.
+    if !matches!(loaded, Ok((Ok(_), _)))
+        && history.start().index > Index(0)
+        && runs.values().any(|run| Logged::of(&run.writes).changes_edition)
+    {
+        bail!(WITHOUT_EDITION);
+    }
     let (old, new) = loaded.map_err(|objection| anyhow!("on earlier data, {objection}"))?;
     let old = old.map_err(|fault| anyhow!("the old version {fault}"))?;
 
     let applied = history.start().index.0;
-    let mut past = Past { history, runs, trials: [old, new], applied, migrations: None };
+    let mut past =
+        Past { history, runs, trials: [old, new], applied, migrations: None, left_out: None };
     match past.run(findings).await {
         Ok(Arrival::AtPresent) => {
             let last = LogId::new(Term(past.term_at(past.applied)), Index(past.applied));
@@ -61,7 +70,7 @@ pub(super) async fn run(
 /// Where both versions are after the chosen entries.
 enum Arrival {
     AtPresent,
-    /// The history ends earlier, or the new version has committed its migrations.
+    /// The history ends earlier, the new version has committed its migrations, or a version is not admitted.
     Elsewhere,
 }
 
@@ -91,6 +100,15 @@ struct Past<'a> {
     applied: u64,
     /// What the new version must commit before the next writes.
     migrations: Option<Bytes>,
+    left_out: Option<LeftOut>,
+}
+
+/// The last entry whose tables have not admitted both versions.
+#[derive(Clone, Copy)]
+struct LeftOut {
+    index: u64,
+    /// How many commands were compared before it.
+    compared: usize,
 }
 
 impl Past<'_> {
@@ -103,13 +121,22 @@ impl Past<'_> {
         {
             bail!("on earlier data, {why}");
         }
-        findings.comparison.first = self.history.start().index.0 + 1;
+        if self.left_out.is_some_and(|it| it.compared == findings.comparison.differences.compared) {
+            bail!(WITHOUT_EDITION);
+        }
+        let before = self.left_out.map_or(self.history.start().index.0, |it| it.index);
+        findings.comparison.first = before + 1;
 
         if has_migrated || !self.history.is_complete() {
             return Ok(Arrival::Elsewhere);
         }
         self.repeat_to(self.history.covered.0).await?;
-        Ok(Arrival::AtPresent)
+        Ok(if self.are_admitted().await? { Arrival::AtPresent } else { Arrival::Elsewhere })
+    }
+
+    async fn are_admitted(&self) -> Result<bool> {
+        let [old, new] = &self.trials;
+        Ok(old.is_admitted().await? && new.is_admitted().await?)
     }
 
     /// Returns whether the new migrations were so slow that the new version has to commit them.
@@ -130,6 +157,13 @@ impl Past<'_> {
             }
 
             self.repeat_to(index - 1).await?;
+            // A version that is not admitted refuses each command, which says nothing about its code.
+            if !self.are_admitted().await? {
+                let compared = findings.comparison.differences.compared;
+                self.left_out = Some(LeftOut { index, compared });
+                continue;
+            }
+
             let History { entries, callers, level, .. } = self.history;
             let subject = Subject {
                 logged_at: index,

@@ -61,15 +61,15 @@ impl Present<'_> {
         proven.and(self.decide(&unfit, &broken_work))
     }
 
-    /// The old version cannot load the data, and the new one may be the repair for that.
+    /// The old version cannot run on the data, and the new one may be the repair for that.
     pub(super) async fn try_new_alone(
         mut self,
         new: &Trial,
         mut at: Point,
-        fault_of_old: &anyhow::Error,
+        reason: &str,
     ) -> Result<(), Objection> {
         show_new_warnings(None, new).await;
-        print(&format!("Nothing is compared, because the old version {fault_of_old}\n"));
+        print(&format!("Nothing is compared, because {reason}\n"));
 
         let proven = self.prove(new, at).await;
         if proven.is_err() && !self.terms.is_forced {

@@ -86,7 +86,9 @@ impl Tables {
         let mut ran = orders::Ran { last_index: self.applied.index, ..orders::Ran::default() };
         let outcome = once.run_all(self, entries, &mut ran);
         self.sql.journal.take();
-        disk::limit_growth(&self.sql.db, None).map_err(failure("writing the tables"))?;
+        if terms.free_bytes.is_some() {
+            disk::limit_growth(&self.sql.db, None).map_err(failure("writing the tables"))?;
+        }
         if let Err(stop) = outcome {
             // The entries before this one keep their results. This copy then repeats them like any other.
             self.undo().map_err(failure("undoing a batch"))?;
@@ -136,7 +138,9 @@ impl Once<'_> {
         }
         tables.follow_level();
         tables.sql.order("BEGIN IMMEDIATE")?;
-        disk::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
+        if self.terms.free_bytes.is_some() {
+            disk::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
+        }
         let (mut plans, mut bytes) = (Plans::of(&tables.agenda), 0);
         for (index, entry) in (tables.applied.index + 1..).zip(entries) {
             if is_work(entry) {

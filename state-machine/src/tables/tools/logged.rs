@@ -16,6 +16,8 @@ pub struct Logged {
     pub migrations: Option<Bytes>,
     /// The errors of the timers, outcomes and workflows that have failed.
     pub failures: Vec<String>,
+    /// Whether the tables have got the edition at this entry, or lost it.
+    pub changes_edition: bool,
     /// In their order.
     pub effects: Vec<PlannedEffect>,
 }
@@ -41,6 +43,7 @@ impl Logged {
         for statement in &writes.statements {
             texts.insert(&*statement.sql);
             let is = |start| statement.is_own && statement.sql.starts_with(start);
+            logged.changes_edition |= is("UPDATE outrigger_facts SET edition = ");
             if is("UPDATE outrigger_work SET error = ")
                 && let [Value::Text(error), ..] = &statement.values()[..]
             {

@@ -21,7 +21,7 @@ use super::{export, test_connection};
 use crate::machine::{CommandResult, Effect, Entry, Event, MachineError, Position};
 use crate::tables::entries::{Tables, Terms};
 use crate::tables::reads::Reader;
-use crate::tables::schema::Declaration;
+use crate::tables::schema::{Declaration, schedules};
 use crate::tables::sql::Failure;
 use crate::tables::work::{
     Broken, End, MAX_LINE_BYTES, Remarks, Reply, Rules, Run, Said, error_reply, long_result,
@@ -307,7 +307,8 @@ impl Simulation<'_> {
     /// Does what a leader does for schedules.
     fn plan(&mut self) -> Result<(), MachineError> {
         let mut event = Event::default();
-        event.plan = self.tables.timers(&Selection::default())?.plans.pop();
+        let Tables { sql, declaration, time_ms, .. } = &self.tables;
+        event.plan = schedules::plans(sql, &declaration.schedules, *time_ms).map_err(failed)?.pop();
         event.plan.is_some().then(|| self.apply(Entry::with_event(&event, 0))).transpose().map(drop)
     }
 
