@@ -8,7 +8,7 @@ use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use protocol::internal::deeds::Deeds;
 use protocol::internal::functions::{Counts, Kind};
-use protocol::internal::orders::{Cause, Run};
+use protocol::internal::orders::Cause;
 use protocol::level::Level;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
@@ -67,7 +67,7 @@ impl Outcome {
         match ran.into_run() {
             Ok(run) => {
                 let logged = Logged::of(&run.writes);
-                let failure = failure_in(&run).or_else(|| logged.failures.first().cloned());
+                let failure = run.failure().or_else(|| logged.failures.first().cloned());
                 Self { result: run.result(), logged, deeds, failure, is_unmigrated: false }
             }
             Err(setback) => {
@@ -80,13 +80,6 @@ impl Outcome {
     fn refusal(&self) -> Option<Refusal> {
         if let CommandResult::Refused(why) = &self.result { Refusal::parse(why) } else { None }
     }
-}
-
-/// Returns the error of a command that has raised an exception, or has taken too long.
-fn failure_in(run: &Run) -> Option<String> {
-    let text = run.failure()?;
-    // Its entry may be that of the trial.
-    Some(text.rsplit_once(" (at entry ").map_or(&*text, |(error, _)| error).to_owned())
 }
 
 /// How the versions have answered one command.

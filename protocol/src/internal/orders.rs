@@ -17,6 +17,7 @@ use super::NOT_APPLIED;
 use crate::level::Level;
 use crate::machine::CommandResult;
 use crate::machine::agenda::Agenda;
+use crate::machine::failure::at_entries;
 
 /// A longer order or answer travels in several pieces, because a frame has a limit.
 pub const PIECE_BYTES: usize = 4 << 20;
@@ -311,7 +312,11 @@ impl Run {
     /// Returns the error of a command that has raised an exception or broken a limit, and so has changed nothing.
     pub fn failure(&self) -> Option<String> {
         let error = self.refused.as_ref()?.strip_prefix(NOT_APPLIED.as_bytes())?;
-        Some(String::from_utf8_lossy(error).into_owned())
+        let error = String::from_utf8_lossy(error);
+
+        // The caller knows the entry, and that of a test means nothing to its author.
+        let place = at_entries(&"", Some(&(self.index..=self.index)));
+        Some(error.strip_suffix(&place).unwrap_or(&error).to_owned())
     }
 
     /// Returns the order that commits this run. Tests and dry runs have no log, so each of their runs counts at once.

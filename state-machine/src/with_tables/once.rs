@@ -8,6 +8,7 @@ use std::time::Duration;
 use protocol::internal::orders::{Batch, Ran, Repeated, Repetition, Setback};
 use protocol::internal::queues::Pace;
 use protocol::large_file;
+use protocol::machine::failure::one_line;
 use protocol::machine::versions::Version;
 use tokio::sync::watch;
 
@@ -43,7 +44,7 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
         let (mut ran, broken) = tables.run_once(terms, entries)?;
         if let Some(Setback { reason, .. }) = ran.setback.as_mut().filter(|_| self.setup.is_node())
         {
-            reason.truncate(without_output(reason).len());
+            *reason = one_line(without_output(reason));
         }
         if let Some(reason) = broken {
             // The log decides whether the run is to blame, so the next process need not wait.

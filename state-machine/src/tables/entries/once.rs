@@ -117,8 +117,9 @@ fn with_journal<T>(sql: &Sql, change: impl FnOnce(&mut Journal) -> T) -> T {
 }
 
 fn setback(entry: u64, work: Option<&str>, cause: Cause, reason: &str) -> Stop {
-    let (work, reason) = (work.map(str::to_owned), one_line(reason));
-    Stop::Setback(Setback { entry, work, cause: cause.into(), reason })
+    // The error of a migration can end with what to write. A test and a dry run show all of it, and a node cuts it for the log.
+    let reason = if cause == Cause::Migrations { reason.to_owned() } else { one_line(reason) };
+    Stop::Setback(Setback { entry, work: work.map(str::to_owned), cause: cause.into(), reason })
 }
 
 fn no_room(entry: u64, work: Option<String>) -> Setback {
