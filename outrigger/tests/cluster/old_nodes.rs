@@ -53,8 +53,12 @@ async fn form(programs: [&Path; 3]) -> Cluster {
 
 /// Stops these nodes, and then starts them with another release.
 async fn restart(cluster: &mut Cluster, nodes: &[usize], program: &Path) {
-    nodes.iter().for_each(|node| cluster.node(*node).shut_down());
-    nodes.iter().for_each(|node| launch(cluster, *node, program));
+    for node in nodes {
+        cluster.node(*node).shut_down();
+    }
+    for node in nodes {
+        launch(cluster, *node, program);
+    }
     for node in nodes {
         cluster.node(*node).start_all().await;
     }

@@ -341,8 +341,8 @@ pub(crate) fn stamp(stage: &mut DigestEntries, clock_ms: u64) -> u64 {
     let (event, _answer) = submission(Bytes::new());
     let actions = stage.handle(&mut vec![event], clock_ms);
     sync(stage, &actions);
-    let [entry] = &actions.persist.last().unwrap().append[..] else { panic!("not one entry") };
-    time_of(entry)
+    // After a step of the clock, a pause comes first.
+    time_of(actions.persist.last().unwrap().append.last().unwrap())
 }
 
 pub(crate) fn time_of(entry: &Entry) -> u64 {
