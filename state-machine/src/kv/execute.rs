@@ -271,8 +271,9 @@ mod tests {
         place_after(append(100_000));
         // The value now has spare capacity.
         let (place, bytes) = place_after(append(1));
+        let too_much = append(protocol::kv::command::MAX_VALUE_BYTES - 1000);
         for (operations, added) in
-            [(vec![append(1)], 1), (vec![check, append(1)], 2), (vec![append(1 << 20)], 2)]
+            [(vec![append(1)], 1), (vec![check, append(1)], 2), (vec![too_much], 2)]
         {
             let after = place_after(Command::Transaction(operations));
             assert_eq!(after, (place, bytes + added));
