@@ -2,7 +2,7 @@
 
 const { QueryFailed, Refused, Unavailable, messageOf, toReason } = require('./errors.js');
 const { typeOf } = require('./json.js');
-const { OLD_ERRORS } = require('./levels.js');
+const { oldErrorOfKey } = require('./levels.js');
 const { Stop } = require('./stops.js');
 const { tracebackOf } = require('./tracebacks.js');
 const { toMs } = require('./values.js');
@@ -40,7 +40,7 @@ function planOf(name, { tries, giveUpAfter, key }) {
  */
 function keyOf({ name, options, program }, { checked }) {
   if (!options.key) return undefined;
-  if (program.isOldEntry) throw new Error(OLD_ERRORS.key(name));
+  if (program.isOldEntry) throw new Error(oldErrorOfKey(name));
   const key = options.key(checked);
   if (typeof key !== 'string') {
     throw new TypeError(

@@ -8,12 +8,8 @@ const LEVEL_OF_RESULTS = 9;
 /** A node writes no new entry below it, unless that node is of release 0.1.22. */
 const FLOOR = 14;
 const ADVICE = 'upgrade all nodes, and release the level if you hold it';
-/** Old entries have failed with these texts, and failed work keeps its text in the tables. */
-const OLD_ERRORS = {
-  edition: `the edition 2027 needs level 13: ${ADVICE}`,
-  /** @param {string} effect */
-  key: (effect) => `the key of ${effect} needs level 13: ${ADVICE}`,
-};
+/** Old entries have failed with this text, and failed work keeps its text in the tables. @param {string} effect */
+const oldErrorOfKey = (effect) => `the key of ${effect} needs level 13: ${ADVICE}`;
 
 /** @typedef {{ kind: string, level?: number }} Run */
 
@@ -26,10 +22,9 @@ const isOldEntry = (run) => run.kind !== 'query' && !runsOnce(run);
 /**
  * Throws unless this package has the rules for the run.
  * @param {Run} run
- * @param {{ namesEdition: boolean, hasOlderNode: boolean }} program
+ * @param {{ hasOlderNode: boolean }} program
  */
-function checkLevel(run, { namesEdition, hasOlderNode }) {
-  if (isOldEntry(run) && namesEdition) throw new Error(OLD_ERRORS.edition);
+function checkLevel(run, { hasOlderNode }) {
   if (hasOlderNode && runsOnce(run) && Number(run.level) < FLOOR) {
     throw new Error(
       `this package needs level ${FLOOR}, but the cluster has level ${run.level}: ${ADVICE}. ` +
@@ -38,4 +33,4 @@ function checkLevel(run, { namesEdition, hasOlderNode }) {
   }
 }
 
-module.exports = { OLD_ERRORS, checkLevel, isOldEntry, runsOnce };
+module.exports = { checkLevel, isOldEntry, oldErrorOfKey, runsOnce };

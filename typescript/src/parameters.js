@@ -50,9 +50,10 @@ function named(record, name) {
  * Returns a statement that takes one value for each parameter, and these values.
  * @param {string} sql
  * @param {unknown[]} values
+ * @param {boolean} [keepsIdentity] a parameter that stands twice stays one, so it is an amount in both places or in none
  * @returns {[string, unknown[]]}
  */
-function byPosition(sql, values) {
+function byPosition(sql, values, keepsIdentity) {
   if (!values.some(isCompound)) return [sql, values];
   const found = places(sql);
   const isNamed = values.length === 1 && isPlainObject(values[0]) && found.some((it) => it.name);
@@ -79,8 +80,7 @@ function byPosition(sql, values) {
         'pass each value by itself. For a list, write IN (?), or json(?) for JSON text',
       );
     }
-    // A parameter that stands twice stays one, so that it is an amount in both places or in none.
-    const earlier = items ? undefined : renumbered.get(number);
+    const earlier = keepsIdentity && !items ? renumbered.get(number) : undefined;
     const added = earlier ? [] : (items ?? [value]);
     count += added.length;
     if (!earlier && !items) renumbered.set(number, count);

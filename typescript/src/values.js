@@ -13,13 +13,14 @@ const TIME = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\
 /**
  * Returns the JSON of a request for SQL.
  * @param {unknown} sql @param {unknown[]} values
- * @param {{ writesOlderTimes?: boolean }} [program]
+ * @param {{ writesOlderTimes?: boolean, isOldEntry?: boolean }} [program]
  * @param {boolean} [takesAmounts] whether the caller converts the columns that the answer lists as `amounts`
  */
-function statement(sql, values, { writesOlderTimes = false } = {}, takesAmounts = false) {
+function statement(sql, values, program = {}, takesAmounts = false) {
+  const { writesOlderTimes = false, isOldEntry = false } = program;
   if (typeof sql !== 'string') throw new TypeError(`a statement is a string, not ${typeOf(sql)}`);
   const place = `of "${sql.slice(0, 60)}"`;
-  const [text, flat] = byPosition(checkText(sql, 'the statement'), values);
+  const [text, flat] = byPosition(checkText(sql, 'the statement'), values, !isOldEntry);
   return JSON.stringify({
     sql: text,
     values: flat.map((it, at) => toSql(it, `value ${at + 1} ${place}`, writesOlderTimes)),

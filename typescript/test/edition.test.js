@@ -73,13 +73,12 @@ test('only an old entry writes a time in the older form', () => {
     const [{ ask, error }] = run(stamp, { level });
     return error ?? ask.values[0];
   };
-  for (const options of [{}, { times: 'rfc3339' }]) {
+  for (const options of [{}, { times: 'rfc3339' }, { edition: 2027 }]) {
     for (const level of [undefined, 8])
       assert.equal(written(options, level), '1970-01-01 00:00:00.000000Z');
     assert.equal(written(options, 14), '1970-01-01 00:00:00');
   }
   assert.equal(written({ times: 'sqlite' }, 8), '1970-01-01 00:00:00');
-  assert.match(written({ edition: 2027 }, 8), /needs level 13/, 'it has failed then, too');
 });
 
 test('old entry gets the values and the errors that it got then', () => {

@@ -257,7 +257,9 @@ class Reader:
     def _statement(self, statement: str, values: Any) -> dict[str, Any]:
         if not _AS_THEY_ARE.issuperset(map(type, values)):
             if not _PLAIN.issuperset(map(type, values)):
-                statement, values = by_position(statement, values, keeps_identity=True)
+                # An old entry must send the statement that it has sent, because a mark checks its text.
+                keeps_identity = self._values.has_exact_amounts
+                statement, values = by_position(statement, values, keeps_identity=keeps_identity)
             values = [*map(self._values.to_sql, values)]
 
         if self._values.has_exact_amounts:
