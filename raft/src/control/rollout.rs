@@ -26,7 +26,7 @@ pub(crate) fn obstacle(
     };
     seat(&view.status, &missing, view.autopilot.wanted_voters(&view.status.membership))
         .map(str::to_owned)
-        .or_else(|| view.copy.not_admitted.map(str::to_owned))
+        .or_else(|| admission(view))
         .or_else(|| controllers.results.foreign_difference(view).map(differs))
         .or_else(|| {
             let mut status = upgrade::program_status(view);
@@ -37,6 +37,13 @@ pub(crate) fn obstacle(
             program(status, is_last(view))
         })
         .or_else(|| lag(view, age_ms))
+}
+
+/// The files of this node may admit its tables. Then the rollout must go on, because it brings those files to the other voters.
+fn admission(view: &View<'_>) -> Option<String> {
+    let step = view.copy.not_admitted?;
+    let has_passed_trial = matches!(upgrade::program_status(view).stage, Stage::Waits { .. });
+    (!has_passed_trial).then(|| step.to_owned())
 }
 
 /// `missing`: the voters that store no new entries.

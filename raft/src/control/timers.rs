@@ -108,6 +108,8 @@ pub(crate) enum Declined {
     NotHeld,
     #[error("that effect is paused; `outrigger status` says how to go on")]
     Paused,
+    #[error("{0}")]
+    NotAdmitted(String),
 }
 
 impl Timers {
@@ -373,6 +375,12 @@ impl Timers {
             }
         }
         match request {
+            // The tables would refuse the end of the effect, because that calls its outcome function.
+            EffectsRequest::Retry(_) | EffectsRequest::Drop(_)
+                if let Some(step) = view.copy.not_admitted =>
+            {
+                return Err(Declined::NotAdmitted(step.to_owned()));
+            }
             EffectsRequest::Retry(_) if status.is_held => return Err(Declined::Held),
             EffectsRequest::Retry(id) if are_paused(view, id.as_ref().and(effects.first())) => {
                 return Err(Declined::Paused);

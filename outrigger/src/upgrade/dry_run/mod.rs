@@ -21,7 +21,7 @@ use std::time::Duration;
 use state_machine::step_to_edition;
 use tokio::task::spawn_blocking;
 
-use self::present::Present;
+use self::present::{Alone, Present};
 use super::comparison::{self, COPIES_OF_TABLES, Comparison, ENOUGH_COMMANDS, Terms, load_both};
 use super::findings::Findings;
 use super::history::{History, Recorded};
@@ -33,8 +33,6 @@ use crate::supervisor::control::Description;
 
 /// The dry run begins about so many entries ago, if the node has a snapshot from then.
 const ENTRIES: usize = 20_000;
-const NOT_ADMITTED: &str = "the old version has run without the edition, and this release runs no command with it. \
-    So only your tests show whether the edition changes an answer.";
 
 /// Prints what the dry run of any program finds.
 pub(super) async fn show(
@@ -90,10 +88,10 @@ async fn run(
             let pair = Pair { trials: [old, new], at };
             return Box::pin(present.try_both(pair, &rest.commands, rest.first_entry)).await;
         }
-        Err(fault) if !lacks_edition(node) => format!("the old version {fault}"),
-        Ok(_) | Err(_) => NOT_ADMITTED.to_owned(),
+        Err(fault) if !lacks_edition(node) => Alone::Fails(fault.to_string()),
+        Ok(_) | Err(_) => Alone::NotAdmitted,
     };
-    Box::pin(present.try_new_alone(&new, at, &why_alone)).await
+    Box::pin(present.try_new_alone(&new, at, why_alone)).await
 }
 
 fn lacks_edition(node: &Node) -> bool {

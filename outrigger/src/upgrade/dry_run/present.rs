@@ -18,6 +18,18 @@ use crate::upgrade::trial::Trial;
 use crate::upgrade::waiting::{Pair, Point};
 use crate::upgrade::{proof, waiting};
 
+/// Why only the new version runs.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Alone {
+    #[error(
+        "the old version has run without the edition, and this release runs no command with it. \
+         So only your tests show whether the edition changes an answer."
+    )]
+    NotAdmitted,
+    #[error("the old version {0}")]
+    Fails(String),
+}
+
 pub(super) struct Present<'a> {
     pub(super) change: &'a Change,
     pub(super) terms: Terms,
@@ -66,21 +78,26 @@ impl Present<'_> {
         mut self,
         new: &Trial,
         mut at: Point,
-        reason: &str,
+        why: Alone,
     ) -> Result<(), Objection> {
         show_new_warnings(None, new).await;
-        print(&format!("Nothing is compared, because {reason}\n"));
+        print(&format!("Nothing is compared, because {why}\n"));
 
         let proven = self.prove(new, at).await;
         if proven.is_err() && !self.terms.is_forced {
             return proven;
         }
+        let unfit = unfit_work(new).await;
         show_migrations(migrate(new, at).await?);
         at.last.index = at.last.index.next();
 
         print(&Box::pin(waiting::try_alone(new, at, self.terms.limit)).await);
         self.show_ends(new).await;
-        proven
+        match why {
+            // The waiting work was fit for the old version, which only this release does not run.
+            Alone::NotAdmitted => proven.and(self.decide(&unfit, &[])),
+            Alone::Fails(_) => proven,
+        }
     }
 
     async fn prove(&self, new: &Trial, at: Point) -> Result<(), Objection> {

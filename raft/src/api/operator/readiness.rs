@@ -110,12 +110,12 @@ impl OperatorServer {
         if condition.halt.is_some() {
             checks.insert(0, Check::needed("level", condition.halt.clone()));
         }
+        let is_ready_without_quota = checks.iter().all(|it| !it.is_needed || it.failure.is_none());
         // A follower forwards commands, which a leader of 0.1.22 still runs.
         if let Some(step) = &condition.not_admitted {
             let failure = Some(step.clone());
             checks.push(Check { name: "edition", failure, is_needed: status.is_leader() });
         }
-        let is_ready_without_quota = checks.iter().all(|it| !it.is_needed || it.failure.is_none());
         if let Some(fence) = &lineage::known(&self.shared).await.unwrap_or_default().fence {
             checks.push(Check::needed("fence", Some(fence.reason())));
         }

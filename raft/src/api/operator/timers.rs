@@ -43,6 +43,8 @@ pub(crate) enum Declined {
     Behind(Index),
     #[error("name 1 to {MAX_EVENTS} ids, each of at most {MAX_ID_BYTES} bytes")]
     Ids,
+    #[error("{0}")]
+    NotAdmitted(String),
 }
 
 fn check(can: Capabilities) -> Result<(), Declined> {
@@ -122,6 +124,9 @@ impl OperatorServer {
             || ids.iter().any(|id| id.len() > MAX_ID_BYTES)
         {
             return Err(Declined::Ids.into());
+        }
+        if let Some(step) = self.server.condition().await.and_then(|it| it.not_admitted) {
+            return Err(Declined::NotAdmitted(step).into());
         }
         let mut last = Index(0);
         for event in ids.iter().map(|id| event(id)) {

@@ -125,7 +125,8 @@ fn declaration_of(
     let mut declaration = read.map_err(|error| ProgramError::Reported(error.to_string()))?;
 
     // No package says that it is one, and a bundle has none of its files. But each sends these members, even if empty.
-    if surroundings.may_have_package() && hello.tables.get("schemas").is_some() {
+    let has_members = ["schemas", "schedules"].iter().all(|name| hello.tables.get(name).is_some());
+    if surroundings.may_have_package() && has_members {
         declaration.note_package();
     }
     Ok(declaration)

@@ -15,14 +15,12 @@ use crate::tables::schema::editions::{self, Claim};
 use crate::tables::schema::old_times::OldTimes;
 use crate::tables::sql::failure;
 
-const LOOKING: &str = "looking for stored times";
-
 /// What the committed tables say about the edition.
 #[derive(Debug, Default)]
 pub(super) struct Admission {
     /// Whether the last entry that has run had the edition.
     is_noted: bool,
-    /// What the leader has found, as long as no row has changed since.
+    /// What the leader has found with this program, as long as no row has changed since.
     old_times: Option<OldTimes>,
 }
 
@@ -42,61 +40,83 @@ impl Admission {
         Ok(())
     }
 
+    /// Call it when another program has started, which may bring a migration.
+    pub(super) fn forget_old_times(&mut self) {
+        self.old_times = None;
+    }
+
     pub(super) fn is_noted(&self) -> bool {
         self.is_noted
     }
 }
 
 impl Tables {
-    /// Whether the program that runs now may be called for new entries.
-    pub(crate) fn is_admitted(&self) -> bool {
+    /// Whether the committed tables fit the program that runs now.
+    pub(super) fn is_admitted(&self) -> bool {
         match self.declaration.claim() {
-            Claim::Named | Claim::WithoutPackage => true,
-            Claim::Assumed => self.admission.is_noted || self.time_ms == 0,
+            Claim::WithoutPackage => true,
+            Claim::Named | Claim::Assumed => self.admission.is_noted || self.time_ms == 0,
             Claim::OlderRules => false,
         }
     }
 
-    /// Returns what an operator must do, unless the tables are admitted.
-    pub(crate) fn step_to_admission(&self) -> Option<String> {
-        (!self.is_admitted()).then(|| editions::step(self.admission.old_times.as_ref()))
+    /// Whether the next entry may call the program. That entry admits the tables, unless it finds old times.
+    pub(super) fn may_call_program(&self) -> bool {
+        let may_be_converted = self.admission.old_times.as_ref().is_none_or(OldTimes::is_empty);
+        self.is_admitted() || self.declaration.claim() == Claim::Named && may_be_converted
     }
 
-    /// Whether the step lacks its migration. Only the leader reads all rows for that, at its next entry.
-    pub(super) fn must_look_for_old_times(&self) -> bool {
-        !self.is_admitted() && self.admission.old_times.is_none() && self.time_ms > 0
+    /// Returns what an operator must do, unless the tables are admitted.
+    pub(crate) fn step_to_admission(&self) -> Option<String> {
+        let old_times = self.admission.old_times.as_ref();
+        (!self.is_admitted()).then(|| editions::step(self.declaration.claim(), old_times))
+    }
+
+    /// Whether the tables ask for an entry, at which the leader looks for old times, or admits the tables.
+    pub(super) fn is_admission_due(&self) -> bool {
+        self.time_ms > 0 && (self.admission.old_times.is_none() || self.may_call_program())
     }
 
     /// Call it before each entry runs, and after its migrations, which may have converted the times.
     pub(super) fn check_edition(&mut self) -> Result<(), MachineError> {
-        if self.must_look_for_old_times() {
-            let found = OldTimes::find(&self.sql.db, !self.declaration.lacks_models);
-            let found = found.map_err(failure(LOOKING))?;
-            tracing::warn!("{}", editions::step(Some(&found)));
-            self.admission.old_times = Some(found);
-        }
-        let is_due = self.is_admitted() && !self.admission.is_noted && self.time_ms > 0;
-        if is_due { self.check_version(&self.sql.db) } else { Ok(()) }
-    }
-
-    /// Refuses the present version unless it can take over the tables in `db`, which have had its migrations.
-    pub(super) fn check_version(&self, db: &Connection) -> Result<(), MachineError> {
-        let claim = self.declaration.claim();
-        if claim == Claim::WithoutPackage || !editions::is_lacking(db).map_err(failure(LOOKING))? {
+        if self.is_admitted() || self.time_ms == 0 || self.admission.old_times.is_some() {
             return Ok(());
         }
 
-        let found = OldTimes::find(db, !self.declaration.lacks_models).map_err(failure(LOOKING))?;
-        if claim != Claim::Named {
-            Err(MachineError::Program(editions::step(Some(&found))))
-        } else if found.is_empty() {
-            Ok(())
-        } else {
-            Err(MachineError::Program(editions::unconverted(&found)))
+        let claim = self.declaration.claim();
+        let found = self.old_times_in(&self.sql.db)?;
+        if claim != Claim::Named || !found.is_empty() {
+            let step = editions::step(claim, Some(&found));
+            // Without a version to go back to, a failed entry would hold up each read.
+            if claim == Claim::Named && self.proofs.can_go_back {
+                return Err(MachineError::Program(step));
+            }
+            tracing::warn!("{step}");
         }
+        self.admission.old_times = Some(found);
+        Ok(())
     }
 
-    /// Returns the result of an entry that needs the program, unless the tables are admitted.
+    /// Refuses the present version unless it can take over the tables in `db`, which have had its migrations, and lack the edition.
+    pub(super) fn check_version(&self, db: &Connection) -> Result<(), MachineError> {
+        let claim = self.declaration.claim();
+        if claim == Claim::WithoutPackage {
+            return Ok(());
+        }
+
+        let found = self.old_times_in(db)?;
+        if claim == Claim::Named && found.is_empty() {
+            return Ok(());
+        }
+        Err(MachineError::Program(editions::step(claim, Some(&found))))
+    }
+
+    fn old_times_in(&self, db: &Connection) -> Result<OldTimes, MachineError> {
+        let may_have_models = !self.declaration.lacks_models;
+        OldTimes::find(db, may_have_models).map_err(failure("looking for stored times"))
+    }
+
+    /// Returns the result of an entry that needs the program. Call it only if the program may not be called.
     pub(super) fn refusal_of(
         &self,
         edit: Option<&Edit>,

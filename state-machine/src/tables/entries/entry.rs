@@ -166,8 +166,8 @@ impl<'a, M: Manner> Step<'a, M> {
         {
             self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
         }
-        // Entries below level 9 have no journal. They are the past, which every program repeats.
-        let is_held = self.tables.sql.journal.borrow().is_some() && !self.tables.is_admitted();
+        // An entry that each copy runs has no journal. It is of the past, which the program must repeat in any case.
+        let is_held = self.tables.sql.journal.borrow().is_some() && !self.tables.may_call_program();
         if !is_held {
             self.fire_timers()?;
         } else if let Some(refusal) = self.tables.refusal_of(edit.as_ref(), event.as_ref()) {
@@ -219,7 +219,7 @@ impl<'a, M: Manner> Step<'a, M> {
         let Tables { sql, holds_effects, time_ms: last_ms, .. } = &*self.tables;
 
         // Both rarely change, and each statement here costs each command.
-        let is_admitted = self.tables.is_admitted();
+        let is_admitted = self.tables.may_call_program();
         let unchanged = "SELECT 1 FROM outrigger_facts WHERE (edition NOT NULL) = ? AND (held_ms IS NOT NULL) = ?";
         if sql.own(unchanged)?.exists((is_admitted, holds_effects))? {
             return Ok(());
@@ -569,7 +569,7 @@ pub(crate) fn kept(work: &Work) -> String {
     one_line(&format!("{} has failed and is kept: {}", work.name(), work.error_text()))
 }
 
-/// It is no [`Refusal`]. Released clients tell by that whether the program has meant it.
+/// It is no [`Refusal`]. Clients tell by that whether the program has meant it.
 fn not_applied(run: &Run<'_>, reason: &str) -> CommandResult {
     let reason = at_entries(&reason, Some(&(run.index..=run.index)));
     CommandResult::Refused(format!("{NOT_APPLIED}{reason}").into())

@@ -143,7 +143,7 @@ impl Tables {
         )?;
         self.database().numbers.declare(&declaration);
         self.database().announcer.everything();
-        self.proofs.has_edition = declaration.edition.is_some();
+        self.admission.forget_old_times();
         self.declaration = declaration;
         self.proofs.look(&self.sql).map_err(failure("reading the workflows"))
     }
@@ -212,7 +212,7 @@ impl Tables {
 
     pub(crate) fn agenda(&self) -> Agenda {
         let wake_at_ms = if !self.is_admitted() {
-            self.must_look_for_old_times().then_some(0)
+            (self.is_behind || self.is_admission_due()).then_some(0)
         } else if self.is_behind || self.proofs.is_due {
             Some(0)
         } else {

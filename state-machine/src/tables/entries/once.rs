@@ -168,12 +168,11 @@ impl Once<'_> {
         let time_ms = entry.header.time_ms;
         self.last_run = None;
         tables.sql.journal.replace(Some(Journal::new(time_ms, tables.level)));
-        let is_admitted = tables.is_admitted();
-        if is_admitted && tables.proofs.is_other_version {
+        if tables.proofs.is_other_version && tables.may_call_program() {
             self.prove(tables, index, time_ms)?;
             plans.wake_at_ms = work::next_due(&tables.sql)?;
         }
-        if is_admitted && tables.is_behind && !self.done.changes.has_migrated {
+        if tables.is_behind && !self.done.changes.has_migrated {
             // They run before any command, and no caller could be refused in their place.
             disk::limit_growth(&tables.sql.db, None)?;
             migrate(tables, index, time_ms)?;

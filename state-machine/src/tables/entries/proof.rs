@@ -37,11 +37,9 @@ pub(crate) struct Proofs {
     pub(crate) can_go_back: bool,
     /// Whether the version has come by a rollback.
     pub(crate) is_rolled_back: bool,
-    /// An edition is admitted at the same entry.
-    pub(crate) has_edition: bool,
     /// Whether another version may have run the last entry.
     pub(crate) is_other_version: bool,
-    /// Whether workflows or an edition wait for that entry, too. Then the tables ask for an entry at once.
+    /// Whether that is certain. Then the tables ask for an entry at once, which proves the workflows and notes the version.
     pub(crate) is_due: bool,
 }
 
@@ -78,10 +76,9 @@ impl Proofs {
     pub(super) fn look(&mut self, sql: &Sql) -> rusqlite::Result<()> {
         (self.is_other_version, self.is_due) = match self.version {
             Some(version) if !sql.has_first_schema() => {
-                let select = "SELECT version IS NOT ?, EXISTS (SELECT 1 FROM outrigger_workflows WHERE state = 'running') FROM outrigger_facts";
-                let (is_other, has_some): (bool, bool) =
-                    sql.own(select)?.query_one([version.to_string()], |row| row.try_into())?;
-                (is_other, is_other && (has_some || self.has_edition))
+                let select = "SELECT 1 FROM outrigger_facts WHERE version IS NOT ?";
+                let is_other = sql.own(select)?.exists([version.to_string()])?;
+                (is_other, is_other)
             }
             version => (version.is_some(), false),
         };

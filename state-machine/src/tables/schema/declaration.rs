@@ -22,7 +22,7 @@ use crate::machine::MachineError;
 use crate::tables::sql::Migration;
 
 const OLDER_PACKAGE: &str = "the program's package is older than release 0.2.0, and its App names no edition. \
-    Give the App edition=2027 (in TypeScript, edition: 2027), as docs/reference/editions.md shows";
+    Give the App edition=2027 (in TypeScript, edition: 2027), as docs/reference/editions.md shows. Without a package, send that member in hello";
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]

@@ -50,24 +50,24 @@ pub(crate) fn is_lacking(db: &Connection) -> Result<bool> {
     Ok(has_run && !is_noted(db)?)
 }
 
-/// Returns what gets tables admitted. Without `old_times`, nobody has looked for them yet.
-pub(crate) fn step(old_times: Option<&OldTimes>) -> String {
+/// Returns what gets the tables admitted for such a program. Without `old_times`, nobody has looked for them yet.
+pub(crate) fn step(claim: Claim, old_times: Option<&OldTimes>) -> String {
     const NAME_IT: &str = "the program has run without the edition, and its rules must not change unnoticed. \
         Read docs/reference/editions.md, give the App edition=2027 (in TypeScript, edition: 2027)";
-    match old_times.filter(|it| !it.is_empty()) {
-        Some(migration) => format!(
+
+    match (claim, old_times.filter(|it| !it.is_empty())) {
+        (Claim::Named, None) => {
+            "the leader is reading the tables for the edition. Try again".to_owned()
+        }
+        (Claim::Named, Some(migration)) => format!(
+            "the edition {KNOWN} needs a new migration that converts the stored times, because comparisons would miss \
+             those of the older form. Add this one, as docs/reference/editions.md explains, and run `outrigger upgrade`:{migration}"
+        ),
+        (_, None) => format!("{NAME_IT}, and run `outrigger upgrade`"),
+        (_, Some(migration)) => format!(
             "{NAME_IT}, add this migration for the stored times, and run `outrigger upgrade`:{migration}"
         ),
-        None => format!("{NAME_IT}, and run `outrigger upgrade`"),
     }
-}
-
-/// Returns why a version that names the edition is refused all the same.
-pub(crate) fn unconverted(old_times: &OldTimes) -> String {
-    format!(
-        "the edition {KNOWN} needs a new migration that converts the stored times, as docs/reference/editions.md explains. \
-         Comparisons would miss the times of the older form:{old_times}"
-    )
 }
 
 /// Returns what the program of the running node in this directory needs, if its tables lack the edition.
@@ -79,5 +79,5 @@ pub fn step_to_edition(node: &Path) -> Result<Option<String>> {
     if !is_lacking(&db)? {
         return Ok(None);
     }
-    Ok(Some(step(Some(&OldTimes::find(&db, true)?))))
+    Ok(Some(step(Claim::Assumed, Some(&OldTimes::find(&db, true)?))))
 }
