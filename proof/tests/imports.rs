@@ -13,7 +13,7 @@ const LAYERS: [(&str, &str); 9] = [
     ),
     (
         "raft",
-        "consensus sorted_queue wal command session shown snapshots membership backoff chores fatal intake activity decisions \
+        "consensus old_levels sorted_queue wal command session shown snapshots membership backoff chores fatal intake activity decisions \
          counters reports control checks pipeline peer archive api offline settings process lib main",
     ),
     (
