@@ -8,7 +8,7 @@ use protocol::level::FLOOR;
 use serde_json::Value;
 
 use crate::harness::cluster::Cluster;
-use crate::harness::command::skip;
+use crate::harness::command::{run, skip};
 use crate::harness::plain_http::body;
 use crate::harness::process::binaries;
 use crate::harness::wait::wait_until;
@@ -103,15 +103,17 @@ async fn node_of_0_1_21_and_a_new_one_exchange_no_entries() {
         status(&cluster, 3)["commit_index"].as_u64() < status(&cluster, 1)["commit_index"].as_u64()
     );
 
-    // The new nodes lead, and the old one never sees their level.
+    // The new nodes lead, and the old one gets none of their entries.
     restart(&mut cluster, &[2], &present()).await;
-    put(&cluster, 2, "new");
+    put(&cluster, 2, "fresh");
     until_level(&cluster, &[2, 3], FLOOR);
-    assert_eq!(status(&cluster, 1)["level"]["cluster"], 13);
+    until_refuses(&cluster, 2, "runs a release before 0.1.22");
+    let logged = |node| run(&["raft", "log", "dump", &cluster.directory(node)]).1;
+    assert!(logged(2).contains("fresh") && !logged(1).contains("fresh"), "{}", logged(2));
 
     restart(&mut cluster, &[1], &present()).await;
     until_level(&cluster, &[1], FLOOR);
-    for key in ["old", "new"] {
+    for key in ["old", "fresh"] {
         assert_eq!(cluster.succeed(1, &["get", key]).trim(), "v");
     }
 }
