@@ -210,6 +210,13 @@ def move_to_edition(site: Any, recording: Any) -> None:
     named = options[recording.kind]
     file.write_text(file.read_text().replace(named.split(",")[0], named))
     (site.root / "program/migrations/003_times.sql").write_text(CONVERT_TIMES)
+
+    # The package of 0.1.12 has stored a field of a subclass, and the upgrade asks what becomes of it.
+    if "hours" in json.dumps(recording.answers):
+        with pytest.raises(old_data.Failed, match=r'@dropped\("hours"\)'):
+            site.control("upgrade")
+        dropped = '@outrigger.dropped("hours")\n@dataclass\nclass Letter'
+        file.write_text(file.read_text().replace("@dataclass\nclass Letter", dropped))
     site.control("upgrade")
 
 
