@@ -299,6 +299,9 @@ pub(super) fn submit_problem(error: &SubmitError, forward: bool) -> Problem {
         SubmitError::Refused { reason } if is_replaced(error) => {
             return Problem::new(Kind::Replaced, reason.clone());
         }
+        SubmitError::Refused { reason } if reason.starts_with(PAUSED) => {
+            return Problem::new(Kind::Paused, reason.clone());
+        }
         SubmitError::Refused { .. } if error.is_no_room() => Kind::OverQuota,
         SubmitError::Refused { .. } if error.is_not_allowed() => Kind::NotAllowed,
         SubmitError::Refused { .. } => Kind::RefusedByMachine,
