@@ -298,14 +298,6 @@ impl ClientServer {
         drop(timeout_at(until.into(), recorded).await);
     }
 
-    /// Whether the leader may be about to take its first command: it raises the level, its program starts, or results begin.
-    fn is_opening(&self) -> bool {
-        let machine = self.shared.machine.borrow();
-        let commits = self.shared.commits.borrow();
-        let may_open = commits.level < FLOOR || machine.name.is_none() || machine.can.has_tables;
-        may_open && commits.poison.is_none()
-    }
-
     /// Returns why the leader takes no command.
     fn not_ready(&self) -> SubmitError {
         let has_started = self.shared.machine.borrow().name.is_some();
@@ -359,6 +351,7 @@ impl ClientServer {
             return Err(SubmitError::Busy);
         }
         let mut search = LeaderSearch::new(self, due);
+        let is_opening = || may_open(&self.shared.machine.borrow(), &self.shared.commits.borrow());
         let mut earlier_attempt_open = false;
         let is_repeatable = is_repeatable(request);
         let grace = if is_repeatable { Duration::ZERO } else { self.shared.election_timeout };
@@ -367,7 +360,7 @@ impl ClientServer {
                 Ok((index, outcome)) => return Ok(Submitted { index: index.0, outcome }),
                 Err(StageError::NotLeader { leader }) => leader,
                 Err(StageError::NotReady) if Box::pin(search.pause()).await => continue,
-                Err(StageError::NotReady) if Instant::now() < due && self.is_opening() => {
+                Err(StageError::NotReady) if Instant::now() < due && is_opening() => {
                     Box::pin(sleep(TRANSFER_PAUSE)).await;
                     continue;
                 }
@@ -585,6 +578,12 @@ fn needs_record(request: &Bytes, machine: &KnownMachine, status: &CommitsStatus)
             Command::decode(request),
             Ok(Gets { .. } | List(_) | Check { .. } | Transaction(_) | Expire { .. } | Etcd(_))
         )
+}
+
+/// Whether the leader may be about to take its first command: it raises the level, its program starts, or results begin.
+fn may_open(machine: &KnownMachine, status: &CommitsStatus) -> bool {
+    let is_early = status.level < FLOOR || machine.name.is_none() || machine.can.has_tables;
+    is_early && status.poison.is_none()
 }
 
 /// A lease must not end because its node has much to do.
