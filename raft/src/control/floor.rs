@@ -59,9 +59,12 @@ pub(super) fn run(view: &View<'_>, actions: &mut Actions) {
     }
 }
 
-/// The peers that this node has turned away, each with the reason, and the running time at which that was logged.
+/// Who must wait at the floor, and who stays out.
 #[derive(Debug, Default)]
 pub(crate) struct Floor {
+    /// Whether commands wait until the state machine has said if it has tables.
+    pub(crate) awaits_machine: bool,
+    /// The peers that this node has turned away, each with the reason, and the running time at which that was logged.
     excluded: BTreeMap<NodeId, (Excluded, u64)>,
 }
 

@@ -93,8 +93,6 @@ pub struct DigestEntries {
     reports: Reports,
     starts: Starts,
     logged_level: LoggedLevel,
-    /// Whether commands wait until the state machine has said if it has tables.
-    awaits_machine: bool,
     tick_ms: u64,
     autopilot: Autopilot,
     transfers: Transfers,
@@ -140,7 +138,6 @@ impl DigestEntries {
             reports: Reports::default(),
             starts: Starts::default(),
             logged_level: LoggedLevel::default(),
-            awaits_machine: false,
             tick_ms: 1,
             autopilot,
             transfers: Transfers::default(),

@@ -96,7 +96,7 @@ impl DigestEntries {
 
     /// Whether an entry may be written that a state machine runs. Tables get none until results have begun.
     pub(super) fn may_run(&self) -> bool {
-        self.has_floor() && !self.commits.may_need_results(self.awaits_machine)
+        self.has_floor() && !self.commits.may_need_results(self.controllers.floor.awaits_machine)
     }
 
     /// Returns the time of a new entry, or why there can be none. `command` is for the state machine.

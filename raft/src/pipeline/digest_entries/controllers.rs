@@ -24,8 +24,9 @@ impl DigestEntries {
 
     /// Lets commands wait until a program has said whether it has tables. Only tests without a state machine leave it out.
     #[must_use]
-    pub fn awaiting_machine(self) -> Self {
-        Self { awaits_machine: true, ..self }
+    pub fn awaiting_machine(mut self) -> Self {
+        self.controllers.floor.awaits_machine = true;
+        self
     }
 
     /// Sets what the whole log says about the level. [`Self::new`] sees only its newest entries.
