@@ -208,7 +208,9 @@ def move_to_edition(site: Any, recording: Any) -> None:
     file = site.root / "program" / recording.program[-1]
     options = {"python": '"migrations", edition=2027', "typescript": "'migrations', edition: 2027"}
     named = options[recording.kind]
-    file.write_text(file.read_text().replace(named.split(",")[0], named))
+    code = file.read_text().replace(named.split(",")[0], named)
+    # Release 0.1.12 had no column for amounts, and the edition refuses to guess.
+    file.write_text(code.replace("price + ?", "decimal_add(price, ?)"))
     (site.root / "program/migrations/003_times.sql").write_text(CONVERT_TIMES)
 
     # The package of 0.1.12 has stored a field of a subclass, and the upgrade asks what becomes of it.
@@ -229,8 +231,8 @@ def check_work_goes_on(site: Any, recording: Any, way: str) -> None:
 
     if recording.has_tables():
         site.call("order", **old_data.order_of("new"))
-        stored = site.ask("sql \"SELECT due FROM orders WHERE item = 'new'\"")
-        assert stored["rows"] == [["2030-01-01 12:00:00.250"]]
+        stored = site.ask("sql \"SELECT price, due FROM orders WHERE item = 'new'\"")
+        assert stored["rows"] == [["0.30", "2030-01-01 12:00:00.250"]]
     elif recording.kind == "store":
         site.http("PUT /v1/kv/new", "value")
         assert site.http("GET /v1/kv/new") == "value"
