@@ -104,8 +104,8 @@ def move_ports(site: Any) -> None:
 
 @contextlib.contextmanager
 def by_dev(site: Any, recording: Any, *flags: str) -> Iterator[None]:
-    # `dev` waits this long for the old executable, and then names the step.
-    patience = ["--wait-s=20"] if recording.kind == "executable" else []
+    # `dev` waits this long for a switch that cannot go on, and then names the step.
+    patience = ["--wait-s=20"] if site.steps and not recording.has_tables() else []
     with site.dev(*patience, *flags, *recording.program):
         yield
 

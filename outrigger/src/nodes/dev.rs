@@ -250,9 +250,11 @@ impl Foreground {
                 State::Failed(reason) => bail!(reason),
             };
             if readiness.catch_up.stalled() > limit {
-                // An old executable that cannot run looks like one that starts, and `upgrade` needs a cluster that runs.
-                if let Some(step) = switch.needs_recompute {
-                    return Err(keeps_running(format!("the nodes are running, but {step}")));
+                // A switch that cannot go on looks like one that is slow, and the operator's step needs a cluster that runs.
+                if let Some(step) = switch.needs_operator {
+                    return Err(keeps_running(format!(
+                        "the nodes are running, but not ready:\n{step}"
+                    )));
                 }
                 for node in &self.found.description.nodes {
                     readiness.catch_up.complete(&node.name, || node.last_failure());

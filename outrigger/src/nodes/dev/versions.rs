@@ -68,8 +68,8 @@ fn sql_in_writing(directories: &[PathBuf]) -> Option<PathBuf> {
 #[derive(Debug, Default)]
 pub(super) struct FirstSwitch {
     is_announced: bool,
-    /// Why the switch waits for `upgrade --recompute`, as of the last look.
-    pub(super) needs_recompute: Option<String>,
+    /// What an operator must do if the switch does not go on by itself, as of the last look.
+    pub(super) needs_operator: Option<String>,
 }
 
 impl FirstSwitch {
@@ -87,8 +87,12 @@ impl FirstSwitch {
             Some(reason.trim_end())
         });
         let cause = refusal.map(VersionRefusal::of);
-        self.needs_recompute =
-            refusal.filter(|_| cause == Some(VersionRefusal::NeedsRecompute)).map(str::to_owned);
+        self.needs_operator = match &state {
+            State::Stuck(failure) => Some(failure.clone()),
+            _ => {
+                refusal.filter(|_| cause == Some(VersionRefusal::NeedsRecompute)).map(str::to_owned)
+            }
+        };
         if let Some(reason) = refusal.filter(|_| cause == Some(VersionRefusal::OtherProgram)) {
             return Err(keeps_running(format!(
                 "{reason}\nThe nodes run the cluster's program from its copy. To end them: {} stop",
