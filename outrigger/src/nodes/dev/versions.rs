@@ -89,7 +89,7 @@ impl FirstSwitch {
         let cause = refusal.map(VersionRefusal::of);
         self.needs_operator = match &state {
             State::Stuck(failure) => Some(failure.clone()),
-            _ => {
+            State::Ready { .. } | State::Starting(_) | State::Failed(_) => {
                 refusal.filter(|_| cause == Some(VersionRefusal::NeedsRecompute)).map(str::to_owned)
             }
         };
