@@ -43,6 +43,11 @@ pub(super) fn program_status(view: &View<'_>) -> ProgramStatus {
 }
 
 fn switch(view: &View<'_>) -> Option<OwnEntry> {
+    // A program that its node has never accepted must not become the first version, because no trial could replace it.
+    if newest(view).is_none() && !view.copy.has_commands && view.copy.level.known.is_none() {
+        return None;
+    }
+
     let wish = candidate(view).ok()?;
     let (said, is_dead) = (|node| said(view, node), |node| view.is_dead(node));
     let begin = switches::due(wish, newest(view), &view.status.membership, said, is_dead)?;
