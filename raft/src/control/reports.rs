@@ -31,6 +31,7 @@ pub(crate) struct Said {
     pub(crate) findings: Option<Findings>,
     pub(crate) etcd_url: Option<String>,
     pub(crate) lack_of_room: Option<String>,
+    pub(crate) is_not_admitted: bool,
 }
 
 impl Reports {

@@ -94,11 +94,6 @@ impl Health {
         self.detached();
     }
 
-    /// Records that the state machine works, but that its node should not lead.
-    pub(super) fn distrust(&mut self, now: u64) {
-        self.trusted_from = self.trusted_from.max(now + 1);
-    }
-
     /// Records that the state machine has an unanswered query, and that its process answers pings.
     pub(super) fn is_busy(&mut self, now: u64) {
         if !self.is_broken() {

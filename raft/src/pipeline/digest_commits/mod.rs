@@ -665,9 +665,6 @@ impl DigestCommits {
         let is_well =
             self.is_attached() && (is_idle || has_answered && applied >= self.caught_up_at);
         let is_well = is_well && self.once.lacks_program.is_none() || self.is_excused_by_switch();
-        if self.once.not_admitted.is_some() {
-            self.health.distrust(self.now);
-        }
         let news = self.health.observe(self.now, is_well, self.batches.given());
         let view = self.view();
         let is_hopeless = self.checks.broken_entry.is_stuck_for_good(&view)

@@ -50,6 +50,9 @@ pub struct Greeting {
     /// Why the sender has no room for more data.
     #[serde(deserialize_with = "or_default")]
     pub lack_of_room: Option<String>,
+    /// Whether the sender would run no command, because its tables have run without the edition. A node of 0.1.22 runs them.
+    #[serde(deserialize_with = "or_default")]
+    pub is_not_admitted: bool,
 }
 
 /// A greeting from a peer.
@@ -111,6 +114,7 @@ impl DigestEntries {
             mark,
             etcd_url: own.and_then(|own| own.etcd_url.clone()),
             lack_of_room: own.and_then(|own| own.lack_of_room.clone()),
+            is_not_admitted: view.copy.not_admitted.is_some(),
             findings: Some(view.copy.findings),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
@@ -165,6 +169,7 @@ impl DigestEntries {
             findings: said.findings.take(),
             etcd_url: greeting.etcd_url,
             lack_of_room: greeting.lack_of_room,
+            is_not_admitted: greeting.is_not_admitted,
         };
         self.starts.note_acknowledged(peer, greeting.acknowledged);
         for (node, start) in greeting.starts {

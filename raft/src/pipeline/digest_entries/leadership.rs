@@ -66,10 +66,6 @@ impl DigestEntries {
                 Some(self.commits.applied())
             }
             MachineState::Broken { given } => Some(given).filter(|_| !must_hand_over),
-            // A node of release 0.1.22 can still run the commands of such tables.
-            _ if self.commits.once.not_admitted.is_some() && !must_hand_over => {
-                Some(self.commits.applied())
-            }
             MachineState::Works | MachineState::Recovering => None,
         };
         if self.handover.is_draining && is_reconfiguring(&status) {
@@ -82,6 +78,9 @@ impl DigestEntries {
         } else if status.peers.is_empty() {
             self.commits.once.runner.note_no_successor();
         }
+        if let Some(successor) = self.admitted_successor(&status) {
+            return self.transfer_to(successor, actions);
+        }
         if let Some(target) = target {
             let change = MembershipChange {
                 id: ProposalId(self.fresh_id()),
@@ -90,6 +89,19 @@ impl DigestEntries {
             };
             self.step(Input::ChangeMembership(change), actions);
         }
+    }
+
+    /// Returns a node that can run the commands which this leader refuses, as one of release 0.1.22 does.
+    fn admitted_successor(&self, status: &Status) -> Option<NodeId> {
+        self.commits.once.not_admitted.as_ref()?;
+        if status.role != RoleName::Leader || status.transferring_to.is_some() {
+            return None;
+        }
+
+        let refuses = |node: &NodeId| self.reports.of(*node).is_none_or(|it| it.is_not_admitted);
+        let mut unfit = self.unfit_to_lead(status);
+        unfit.extend(status.membership.voters.iter().copied().filter(refuses));
+        self.autopilot.successor(status, &unfit, Some(self.commits.applied()))
     }
 
     /// Stops accepting requests, and transfers leadership.
