@@ -41,6 +41,9 @@ struct Options {
     /// each other, the last one counts [default: some features in one of three]
     #[arg(long, value_delimiter = ',')]
     with: Vec<Feature>,
+    /// Name the seeds in which this counter of the report is above zero, as for a test that needs a rare event
+    #[arg(long, value_name = "COUNTER")]
+    find: Vec<String>,
     /// Print all events
     #[arg(long)]
     trace: bool,
@@ -94,7 +97,13 @@ fn main() -> ExitCode {
                     let end = run(seed, &plan, options.trace);
                     let mut tally = tally.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
                     match end {
-                        Ok(report) => tally.add(&report),
+                        Ok(report) => {
+                            let is_seen = |it: &&String| report.coverage.seen.contains_key(&***it);
+                            for counter in options.find.iter().filter(is_seen) {
+                                println!("seed {seed}: {counter}");
+                            }
+                            tally.add(&report);
+                        }
                         Err(failure) => {
                             println!("seed {seed} failed: {failure}");
                             println!("repeat it: {}", repeat(seed, &options));
