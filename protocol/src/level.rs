@@ -35,9 +35,6 @@ pub const FLOOR: Level = 14;
 pub const STOP_ALL_NODES: &str = "Stop all nodes, install this release on each, run `outrigger level release` on each, \
                                   and start them again";
 
-/// Entries name their caller from this level on, and tokens can be revoked.
-pub const CALLERS: Level = 6;
-
 /// From this level on, only time with a leader and a steady clock counts against leases and sessions.
 #[doc(hidden)]
 pub const PAUSES: Level = 7;

@@ -4,11 +4,11 @@
 //! then. No other module of this crate knows what a level below the floor has brought.
 
 use protocol::compat::Capabilities;
-use protocol::internal::EDITIONS_LEVEL;
 use protocol::level::{Level, PAUSES, SOUND_TABLES};
 use protocol::machine::timers;
 
 const MARKS_LEVEL: Level = 4;
+const ROLLBACKS_LEVEL: Level = 13;
 
 /// Whether the results of commands have marks, by which a replay is checked.
 pub(crate) fn has_marks(level: Level) -> bool {
@@ -27,7 +27,7 @@ pub(crate) fn has_pauses(level: Level) -> bool {
 
 /// Whether a switch is remembered for rollbacks, and can be one.
 pub(crate) fn has_rollbacks(level: Level) -> bool {
-    level >= EDITIONS_LEVEL
+    level >= ROLLBACKS_LEVEL
 }
 
 /// Returns the level that a batch names for this state machine. Zero names none.

@@ -5,9 +5,8 @@
 //! offers that version only after a check has passed.
 
 use anyhow::{Context, Result, bail};
-use protocol::client::health::connect_monitor;
 use protocol::client::operator::{Operator, Request};
-use protocol::internal::{EDITIONS_LEVEL, brakes::Brakes};
+use protocol::internal::brakes::Brakes;
 use protocol::machine::versions::FailedCheck;
 use raft_client::Options;
 
@@ -81,12 +80,5 @@ pub(super) async fn brakes(cluster: &Description, change: &Change) -> Option<(Br
     let node =
         Operator::connect(&description.endpoint(), credentials.as_ref(), 0, timeout).await.ok()?;
     let brakes = node.call(&Request::Brakes, timeout).await.ok()?;
-    let monitor =
-        connect_monitor(&description.endpoint(), credentials.as_ref(), timeout).await.ok()?;
-    let level = monitor.client.level(tarpc::context::current()).await.ok()?;
-    Some((
-        brakes,
-        level.cluster >= EDITIONS_LEVEL
-            && state_machine::bytes_of_tables(&description.directory).is_some(),
-    ))
+    Some((brakes, state_machine::bytes_of_tables(&description.directory).is_some()))
 }

@@ -8,10 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::brakes::subject;
-use crate::level::Level;
 
-/// The cluster writes edits from this level on.
-pub const LEVEL: Level = 11;
 /// Most bytes of rows in one step of an import. Commands wait while the tables take a step.
 pub const SLICE_BYTES: usize = 512 << 10;
 /// Most ids in an [`Edit::Many`]. Commands wait while the tables go through them.

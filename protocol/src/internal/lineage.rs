@@ -9,12 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::client::SubmitError;
 use crate::client::log::utc;
-use crate::level::Level;
 use crate::machine::failure::one_line;
 use crate::machine::versions::Version;
 
-/// The log has a [`Change`] from this level on.
-pub const LEVEL: Level = 14;
 /// Begins the answer to a write behind the fence.
 const REPLACED: &str = "replaced: ";
 /// So many commits, and so many overruled notes, are remembered.

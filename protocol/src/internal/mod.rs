@@ -21,7 +21,6 @@ pub mod system {
 use serde::{Deserialize, Serialize};
 
 use crate::client::overview::Overview;
-use crate::level::Level;
 
 /// An overview as one client gets it. Its JSON is that of the overview, with one more member.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -33,17 +32,6 @@ pub struct ShownOverview {
     #[serde(default)]
     pub hides_data: bool,
 }
-
-/// From this level on, a cluster with tables runs each command once, and keeps what it wrote in the log.
-pub const RESULTS_LEVEL: Level = 9;
-
-/// From this level on, tables have workflows, and the id of an effect follows from its cause.
-pub const WORKFLOWS_LEVEL: Level = 12;
-
-/// From this level on, a program with tables can name an edition, can be paused and rolled back, and has keys for effects. It also corrects rules.
-pub const EDITIONS_LEVEL: Level = 13;
-/// From this level on, the tables know which version has begun each timer, effect and workflow.
-pub const ORIGINS_LEVEL: Level = 14;
 
 /// Only the tables of a trial answer it: `true` if its version needs no change of the tables of its node.
 pub const FITS_QUERY: &str = "outrigger.fits";

@@ -11,11 +11,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use protocol::compat::Capabilities;
 use protocol::internal::orders::{Ran, Run};
 
 use super::runs::Runs;
 use crate::command::{Command, Kind, ResultMark, ResultPart, Tagged};
 use crate::consensus::{Entry, Index, Payload};
+use crate::old_levels;
 use crate::session::SessionTable;
 
 /// Follows the log of an archive from a backup on, beyond the moment.
@@ -73,8 +75,14 @@ impl Cut {
         let Payload::Command(payload) = &entry.payload else { return };
         let index = entry.id.index;
         let sessions = &self.log.sessions;
+
+        // The leader has written a mark for such a result, unless it has failed first.
+        let has_marks = Capabilities::of_type(sessions.machine()).has_user_code()
+            && !sessions.runs_once(index)
+            && old_levels::has_marks(sessions.level_at(index))
+            && !sessions.proofs().is_unproven(sessions.version_at(index));
         if index <= self.moment
-            && sessions.has_marks_at(index)
+            && has_marks
             && sessions.needs_result(index, Command::decode(payload).as_ref())
         {
             self.unmarked = Some(index);

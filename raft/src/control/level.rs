@@ -46,7 +46,7 @@ impl Levels {
         let known = view.copy.level.known.map(|known| known.max(FLOOR));
         if view.copy.logged_level < FLOOR {
             // Anything lower would look like an earlier release, and the peers would exclude this node.
-            return known.filter(|_| !holds).or(Some(FLOOR));
+            return if holds { Some(FLOOR) } else { known.or(Some(FLOOR)) };
         }
         if holds { HOLDS } else { known }
     }

@@ -250,14 +250,6 @@ impl Sessions {
             && !self.skips(index)
     }
 
-    /// Whether the leader has written a mark for the result of this entry, unless it has failed first.
-    pub(crate) fn has_marks_at(&self, entry: Index) -> bool {
-        Capabilities::of_type(self.machine()).has_user_code()
-            && !self.runs_once(entry)
-            && old_levels::has_marks(self.level_at(entry))
-            && !self.proofs().is_unproven(self.version_at(entry))
-    }
-
     pub(crate) fn access(&self) -> &Arc<Access> {
         &self.table.access
     }

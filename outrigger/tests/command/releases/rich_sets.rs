@@ -6,8 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use protocol::internal::WORKFLOWS_LEVEL;
-use protocol::level::{CALLERS, KNOWN, Level};
+use protocol::level::{KNOWN, Level};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -19,6 +18,8 @@ use crate::harness::command::is_installed;
 use crate::harness::plain_http::ask;
 use crate::harness::wait::wait_until;
 
+const CALLERS: Level = 6;
+const WORKFLOWS_LEVEL: Level = 12;
 /// The first level with tables.
 const TABLES: Level = 4;
 /// The first level with editions, pauses, rollbacks and keys of effects.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, ensure};
 use bucket::Bucket;
 use protocol::client::operator::Request;
-use protocol::internal::lineage::{LEVEL, Lineage};
+use protocol::internal::lineage::Lineage;
 
 use super::retention::{self, CLAIM};
 use super::{Archiver, NEIGHBOUR_INTERVAL, NOTE_INTERVAL};
@@ -85,7 +85,7 @@ impl Archiver {
                 lineage = tell()?;
                 ensure!(
                     lineage.fence.is_some() || lineage.is_overruled(note),
-                    "a restore has replaced this cluster. Its leader performs no effects, but only from level {LEVEL} on does it refuse writes"
+                    "a restore has replaced this cluster. Its leader performs no effects, but has not begun to refuse writes"
                 );
                 eprint_line(&format!("warning: {}", note.reason()));
             }
