@@ -12,10 +12,7 @@ use serde_json::value::RawValue;
 
 use super::{CommandResult, Query};
 use crate::compat::Worded;
-use crate::level::Level;
 
-/// The cluster writes events from this level on.
-pub const LEVEL: Level = 2;
 /// With this many effects waiting, a command that adds one is refused.
 pub const MAX_WAITING_EFFECTS: usize = 10_000;
 /// Most effects that a node performs at a time.
