@@ -44,7 +44,8 @@ pub(super) fn program_status(view: &View<'_>) -> ProgramStatus {
 
 fn switch(view: &View<'_>) -> Option<OwnEntry> {
     // A program that its node has never accepted must not become the first version, because no trial could replace it.
-    if newest(view).is_none() && !view.copy.has_commands && view.copy.level.known.is_none() {
+    let was_accepted = view.copy.level.known.is_some() || !view.sessions.machine().is_empty();
+    if newest(view).is_none() && !was_accepted {
         return None;
     }
 
