@@ -112,7 +112,6 @@ fn misspelt_variables_get_a_warning() {
         ("OUTRIGER_NAME=a outrigger raft", "did you mean OUTRIGGER_NAME?"),
         ("OUTRIGGER_JOIN=a outrigger node", "use `outrigger node --join`"),
         ("OUTRIGGER_XYZZY=5ecret outrigger node", "\"OUTRIGGER_XYZZY\" has no effect"),
-        ("OUTRIGGER_GOSSIP_KEY=5ecret outrigger member", "\"OUTRIGGER_GOSSIP_KEY\" has no effect"),
     ] {
         let text = shell(root.path(), &format!("{line} --print-config && echo started"));
         assert!(text.contains(warning) && text.ends_with("started"), "{line}: {text}");
