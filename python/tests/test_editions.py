@@ -163,7 +163,7 @@ def test_step_of_a_workflow_that_began_without_the_edition_may_still_return_any_
                                                  (", \n\tb TEXT", False), ("", True)])
 def test_six_digits_of_sqlalchemy_are_no_older_form(key: str, is_refused: bool) -> None:
     table = f"CREATE TABLE t (\n\tid INTEGER, at DATETIME{key}\n); INSERT INTO t (at) VALUES ('2026-01-01 12:00:00.000000')"
-    with pytest.raises(RuntimeError, match="older form in t.at") if is_refused else contextlib.nullcontext():
+    with pytest.raises(RuntimeError, match='UPDATE "t" SET "at"') if is_refused else contextlib.nullcontext():
         Sandbox(App("a", {"1": table})).close()
 
 

@@ -79,13 +79,19 @@ impl Tables {
 
     /// Call it before each entry runs, and after its migrations, which may have converted the times.
     pub(super) fn check_edition(&mut self) -> Result<(), MachineError> {
-        if self.is_admitted() || self.time_ms == 0 || self.admission.old_times.is_some() {
+        let claim = self.declaration.claim();
+        let is_new = self.time_ms == 0;
+        let is_settled = self.is_admitted() && (!is_new || claim == Claim::WithoutPackage);
+        if is_settled || self.admission.old_times.is_some() {
             return Ok(());
         }
 
-        let claim = self.declaration.claim();
         let found = self.old_times_in(&self.sql.db)?;
-        if claim != Claim::Named || !found.is_empty() {
+        if is_new && !found.is_empty() {
+            // The first migrations have brought them, as the dump of older tables does.
+            return Err(MachineError::Program(editions::step(Claim::Named, Some(&found))));
+        }
+        if !is_new && (claim != Claim::Named || !found.is_empty()) {
             let step = editions::step(claim, Some(&found));
             // Without a version to go back to, a failed entry would hold up each read.
             if claim == Claim::Named && self.proofs.can_go_back {
