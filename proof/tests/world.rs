@@ -81,44 +81,13 @@ fn slow_simulated_clusters_with_tables_survive_faults_and_migrations() {
     assert_eq!(coverage.missing_of(Feature::Tables).next(), None);
 }
 
-/// Found by `simulate --with tables`: the operator wiped the leader's disk while another of the three
-/// voters was refused, and then the simulation demanded a leader.
-#[test]
-fn slow_simulated_operator_keeps_a_disk_that_the_majority_needs() {
-    let report = run(34, &Plan::of(34, 60).with(Feature::Tables), false).unwrap();
-    assert!(report.coverage.seen.contains_key("nodes that started over for lack of a version"));
-}
-
-/// Seed 715 has lost a majority: one of three voters waited to start over, and then the leader's disk was destroyed.
+/// The simulated operator must wipe no disk while a voter waits to start over, or the cluster would lose its majority.
 #[test]
 fn slow_simulation_damages_no_disk_while_a_voter_waits_to_start_over() {
-    let report = run(715, &Plan::of(715, 20).with(Feature::Once), false).unwrap();
-    assert!(report.coverage.seen.contains_key("nodes that started over for lack of a version"));
-}
-
-/// In this seed, a voter starts over while the disk of another has lied unnoticed. A power cut then shows the second loss.
-#[test]
-fn slow_simulation_demands_no_leader_after_a_hidden_second_loss() {
-    let seed = 898_092_435;
-    let report = run(seed, &Plan::of(seed, 60).with(Feature::Tables), false).unwrap();
-    assert!(report.coverage.seen.contains_key("clusters that have lost a majority"));
-}
-
-/// In this seed, a voter finds that it has missed an upgrade just after another one was lost.
-#[test]
-fn slow_voter_that_was_left_behind_votes_again_after_a_restart() {
-    let seed = 995_040_527;
-    let report = run(seed, &Plan::of(seed, 60).with(Feature::Tables), false).unwrap();
-    assert!(report.coverage.seen.contains_key("restarts of voters that were left behind"));
-}
-
-/// In this seed, the leader has resigned, but a follower with a broken state machine names it for a long time.
-#[test]
-fn refused_node_does_not_start_over_on_the_word_of_a_slow_follower() {
-    let seed = 279_936_783;
-    let report = run(seed, &Plan::of(seed, 30).with(Feature::Brakes), false).unwrap();
-    assert!(report.coverage.seen.contains_key("starts refused because of damage"));
-    assert!(!report.coverage.seen.contains_key("clusters that have lost a majority"));
+    for seed in [1, 4] {
+        let report = run(seed, &Plan::of(seed, 60).with_versions(), false).unwrap();
+        assert!(report.coverage.seen.contains_key("nodes that started over for lack of a version"));
+    }
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! What the first stage concludes from greetings, and from the progress of its log.
 
-use raft::consensus::{Index, LogId, NodeId, Term};
+use raft::consensus::{Config, Index, LogId, NodeId, Term};
 use raft::membership::starts::{Proof, Start, Testimony};
-use raft::peer::peer_contract::Greeting;
+use raft::peer::peer_contract::{Greeting, Majority};
 use raft::pipeline::digest_entries::{Condition, EntriesEvent};
 
 use super::entries::{ask, stage, submission, time_of};
@@ -65,4 +65,24 @@ fn stamps_do_not_decrease_when_clocks_are_read_within_a_batch() {
     let entries = trio.stage.handle(&mut events, 1_000).persist.remove(0).append;
     let stamps = [0, 1].map(|at| time_of(&entries[at]));
     assert!(90_000 < stamps[0] && stamps[0] <= stamps[1], "{stamps:?}");
+}
+
+/// Found by the simulator: a follower with a broken state machine still named a leader that had resigned.
+#[test]
+fn refused_node_does_not_start_over_on_the_word_of_a_slow_follower() {
+    let mut trio = leader_of_three(10);
+    let acknowledged = LogId::new(Term(9), Index(99));
+    let about_you = Testimony { acknowledged, ..Testimony::default() };
+    let majority = Majority { leader: Some(NodeId(3)), ..Majority::default() };
+    let greeting = Greeting { about_you, majority, ..Greeting::default() };
+    let may_start_over_after = |ticks| {
+        trio.pass(ticks);
+        trio.tell(greet(2, greeting.clone()));
+        ask(&mut trio.stage, EntriesEvent::Condition).may_start_over
+    };
+
+    // The leader resigns within two of the shortest timeouts, and such a follower notices within two of the longest.
+    let Config { election_ticks_min, election_ticks_max, .. } = Config::new(NodeId(1), 1);
+    let last_word = 2 * (election_ticks_min + election_ticks_max);
+    assert_eq!([0, last_word - 1, 1].map(may_start_over_after), [false, false, true]);
 }
