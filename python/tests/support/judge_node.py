@@ -137,6 +137,7 @@ class Node:
 
     def sql(self, statement: str, *values: object) -> list[tuple[Any, ...]]:
         def ask(request: dict[str, Any]) -> Any:
+            request.pop("amounts", None)  # An operator always gets them.
             text = json.dumps(request, separators=(",", ":"))
             return json.loads(self._client()._exchange(True, f"outrigger.sql {text}", {}))
 

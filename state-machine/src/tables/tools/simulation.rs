@@ -338,9 +338,7 @@ impl Simulation<'_> {
         };
         let effects: Vec<_> = effects.iter().map(describe).collect::<Result<_, MachineError>>()?;
         let failed = self.tables.timers(&Selection::first(0, MAX_LISTED))?.failed;
-        Ok(
-            json!({kind: outcome, "effects": effects, "failed": failed, "time_ms": self.time_ms, "amounts": true}),
-        )
+        Ok(json!({kind: outcome, "effects": effects, "failed": failed, "time_ms": self.time_ms}))
     }
 }
 
