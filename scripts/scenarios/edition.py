@@ -221,8 +221,9 @@ def by_the_errors_of_the_nodes(bills: Bills, present: Release) -> None:
     if bills.type_on(first, "status", "--check").returncode == 0:
         fail("status --check passes")
 
-    if "edition=2027" not in bills.type_on(first, "effects", "retry").stdout:
-        fail("an operator can retry the effects")
+    for words in (["effects", "retry"], ["workflows", "cancel", "bill-1"], ["upgrade"]):
+        if "edition=2027" not in bills.type_on(first, *words).stdout:
+            fail(f"{words} does not name the edition")
 
     # A migration alone does not say that the author knows of the other rules.
     (bills.migrations / "002_times.sql").write_text(updates_in(refusal["detail"]))

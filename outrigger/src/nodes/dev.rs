@@ -44,6 +44,7 @@ use crate::os::waiting::{pause, runtime};
 use crate::supervisor::cluster_readiness::{Readiness, State};
 use crate::supervisor::control::{self, ControlError, Request, RunningSupervisor};
 use crate::supervisor::{check_load, children, commands, create_directory, this_executable};
+use crate::upgrade::new_release::warning_of_edition;
 
 /// Time between two looks at a cluster that starts.
 const START_INTERVAL: Duration = Duration::from_millis(10);
@@ -294,7 +295,8 @@ impl Foreground {
         }
         let client = Client::new(self.found.description.client_options());
         let answer = client.query(state_machine::WARNINGS_QUERY.into()).await;
-        answer.map(|it| as_warnings(&it.result)).unwrap_or_default()
+        let of_program = answer.map(|it| as_warnings(&it.result)).unwrap_or_default();
+        of_program + &warning_of_edition(&self.found.description).await.unwrap_or_default()
     }
 
     fn greeting(&self, leader: &str) -> String {

@@ -50,6 +50,20 @@ pub(crate) async fn check_edition(cluster: &Description) -> Result<()> {
     }
 }
 
+/// Returns a line for the operator if the nodes run, but refuse each command because their tables lack the edition.
+pub(crate) async fn warning_of_edition(cluster: &Description) -> Option<String> {
+    let directory = &cluster.nodes.first()?.directory;
+    bytes_of_tables(directory)?;
+    step_to_edition(directory).ok()??;
+
+    // Only the nodes know whether the program has a package, and only the leader has looked for old times.
+    let (leader, _) = cluster.leader().await?;
+    let credentials = cluster.client_options().credentials;
+    let monitor = connect_monitor(&leader, credentials.as_ref(), ANSWER_LIMIT).await.ok()?;
+    let failure = monitor.client.health(within(ANSWER_LIMIT)).await.ok()?.failure?;
+    Some(format!("warning: commands are refused: {failure}\n"))
+}
+
 /// A program without a package is admitted at once. One that does not start has probably got the new package already.
 async fn may_have_package(node: &Node) -> bool {
     let Some(version) = node.program.cluster else { return true };

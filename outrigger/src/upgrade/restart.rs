@@ -70,6 +70,7 @@ pub(super) async fn one_by_one(
         let release = status.map(|it| about_release(&it.version));
         print(&format!("{name} was restarted, and works.{}\n", release.unwrap_or_default()));
     }
+    print(&new_release::warning_of_edition(&found.description).await.unwrap_or_default());
     Ok(())
 }
 

@@ -375,8 +375,8 @@ impl Timers {
             }
         }
         match request {
-            // The tables would refuse the end of the effect, because that calls its outcome function.
-            EffectsRequest::Retry(_) | EffectsRequest::Drop(_)
+            // No effect would start, and the tables would refuse its end, because that calls its outcome function.
+            EffectsRequest::Retry(_) | EffectsRequest::Drop(_) | EffectsRequest::Resume
                 if let Some(step) = view.copy.not_admitted =>
             {
                 return Err(Declined::NotAdmitted(step.to_owned()));

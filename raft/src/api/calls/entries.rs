@@ -6,6 +6,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use protocol::client::operation::OperationError;
 use protocol::client::{Outcome, SubmitError};
+use protocol::internal::brakes::PAUSED;
 use protocol::internal::edits::Edited;
 use protocol::machine::tables::Refusal;
 
@@ -71,6 +72,9 @@ pub(crate) async fn write_edit(server: &ClientServer, due: Instant, edit: Bytes)
         }
         (Outcome::Refused(reason), _) if let Some(it) = Refusal::parse(&reason) => {
             Edited::Refused(it.detail)
+        }
+        (Outcome::Refused(reason), _) if reason.starts_with(PAUSED.as_bytes()) => {
+            Edited::Refused(String::from_utf8_lossy(&reason).into_owned())
         }
         _ => Edited::Undecided(format!("the result of entry {index} is not known")),
     }

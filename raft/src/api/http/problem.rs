@@ -60,7 +60,7 @@ kinds! {
     ForeignMachine = 502 Refused "foreign-machine" "The state machine is not the key-value store";
     NoLeader = 503 Refused "no-leader" "No leader can be reached";
     Busy = 503 Refused "busy" "Too many requests are in progress";
-    Paused = 503 Refused "paused" "An operator has paused the command";
+    Paused = 503 Refused "paused" "The command is paused";
     OverQuota = 507 Refused "no-room" "The quota is reached, or the disks are full";
     NotResponding = 503 Refused "not-responding" "This node does not answer";
     Unknown = 504 Unknown "unknown" "The command may have been applied";
