@@ -111,6 +111,11 @@ class Bills:
         self.run.say(f"{node.name}: {' '.join(words)}\n{done.stdout}")
         return done
 
+    def await_step(self, node: Node, *words: str) -> None:
+        until(
+            f"{words} names the step", lambda: "edition=2027" in self.type_on(node, *words).stdout
+        )
+
     def upgrade(self) -> None:
         for node in self.cluster.nodes:
             if self.type_on(node, "upgrade").returncode:
@@ -199,20 +204,17 @@ def by_the_errors_of_the_nodes(bills: Bills, present: Release) -> None:
     # While a node of the earlier release can lead, the service goes on.
     restart(first)
     bills.cluster.heal()
-    until(
-        "the rollout check names the edition",
-        lambda: "edition=2027" in bills.type_on(first, "health", "--rollout").stdout,
-    )
-    term = bills.cluster.term()
+    bills.await_step(first, "health", "--rollout")
     bills.cluster.command("transfer", first.await_status()["id"])
     until(
         "the new node has handed over again", lambda: not first.leads() and bills.cluster.leader()
     )
-    bills.run.say(f"the term has gone from {term} to {bills.cluster.term()}")
     bills.expect("call/pay", 422, id=7, cents=1)
 
     for node in others:
         restart(node)
+    for node in bills.cluster.nodes:
+        bills.await_step(node, "health", "--rollout")
     until("the status has the migration", lambda: "UPDATE" in str(bills.cluster.leader().status()))
     refusal = bills.expect("call/pay", 503, id=1, cents=1)
     bills.expect("query/due_at", 503, due=DUE)
@@ -222,8 +224,7 @@ def by_the_errors_of_the_nodes(bills: Bills, present: Release) -> None:
         fail("status --check passes")
 
     for words in (["effects", "retry"], ["workflows", "cancel", "bill-1"], ["upgrade"]):
-        if "edition=2027" not in bills.type_on(first, *words).stdout:
-            fail(f"{words} does not name the edition")
+        bills.await_step(first, *words)
 
     # A migration alone does not say that the author knows of the other rules.
     (bills.migrations / "002_times.sql").write_text(updates_in(refusal["detail"]))
