@@ -200,7 +200,7 @@ def check_loaded_moment(site: Any, recording: Any, entry: str) -> None:
         check_answers(site.ask, recording.moments[entry])
 
 
-def move_to_edition(site: Any, recording: Any) -> None:
+def move_to_edition(site: Any, recording: Any, way: str) -> None:
     """Commands are refused, until a version names the edition and converts the stored times."""
     with pytest.raises(old_data.Failed, match="edition"):
         site.call("order", **old_data.order_of("early"))
@@ -220,6 +220,10 @@ def move_to_edition(site: Any, recording: Any) -> None:
         dropped = '@outrigger.dropped("hours")\n@dataclass\nclass Letter'
         file.write_text(file.read_text().replace("@dataclass\nclass Letter", dropped))
     site.control("upgrade")
+
+    # Each `node` stands for a machine, and the switch waits for all of them.
+    for node in range(2, recording.nodes + 1) if way == "node" else ():
+        site.run("upgrade", "--data", site.root / f"data/node{node}")
 
 
 def check_work_goes_on(site: Any, recording: Any, way: str) -> None:
@@ -248,7 +252,7 @@ def test_set_opens_with_the_answers_of_its_release(name: str, way: str) -> None:
         check_answers(site.ask, recording.answers, unsure_rows(recording))
 
         if recording.has_tables() and not recording.names_edition:
-            move_to_edition(site, recording)
+            move_to_edition(site, recording, way)
         check_work_goes_on(site, recording, way)
 
         # A node rebuilds what it takes for damaged, and would then pass all other checks.
