@@ -135,6 +135,8 @@ def by_node(site: Any, recording: Any) -> Iterator[None]:
 
 @contextlib.contextmanager
 def by_load(site: Any, recording: Any) -> Iterator[None]:
+    # A load runs the acknowledged commands of release 0.1.12 again, and this switch would break them, too.
+    (site.root / "switches/break").unlink(missing_ok=True)
     site.data = "loaded"
     source = site.root / f"data/node{recording.leader}"
     with by_dev(site, recording, "--nodes=1", f"--port-base={site.port_base}", f"--load={source}"):
@@ -247,8 +249,8 @@ def test_set_opens_with_the_answers_of_its_release(name: str, way: str) -> None:
     recording = SETS[name]
     with unpacked(name) as site, WAYS[way](site, recording):
         site.take_steps()
-        question = next(iter(recording.answers))
-        wait_until("the cluster answers", lambda: site.ask(question) is not None)
+        # A new leader answers SQL a moment before it has listed the effects.
+        wait_until("the cluster answers", lambda: None not in map(site.ask, recording.answers))
         check_answers(site.ask, recording.answers, unsure_rows(recording))
 
         if recording.has_tables() and not recording.names_edition:
