@@ -496,6 +496,11 @@ def pack(site: Site, recording: Recording, file: Path) -> None:
     # Files end with megabytes of zeros, which holes replace.
     sparse = site.root.with_name(f"{site.root.name}-sparse")
     subprocess.run(["cp", "-a", "--sparse=always", site.root, sparse], check=True)
+    # The kept versions of early releases have links to all that lies around the program.
+    for path in [*sparse.rglob("*")]:
+        if path.is_symlink() and not path.readlink().is_relative_to(site.root):
+            path.unlink()
+
     left_out = ["log", "run", "binaries", "*.log", "*.sock", "__pycache__", "./switches"]
     left_out.append("./program/node_modules")
     flags = ["--sort=name", "--owner=0", "--group=0", *(f"--exclude={it}" for it in left_out)]
