@@ -36,7 +36,7 @@ OF_THE_GATE = {
     "b8846d1d/own-state": ["load"],
     "cc7d8ecf/own-state": ["dev"],
     "9c647e73/python": ["load", "archive"],
-    "9c647e73/typescript": ["load"],
+    "9c647e73/typescript": ["load", "archive"],
     "3e42bcf2/python": ["dev"],
     "3e42bcf2/crashed-tables": ["dev"],
     "a4231c1b/typescript-edition": ["node"],

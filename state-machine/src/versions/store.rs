@@ -417,9 +417,10 @@ impl VersionStore {
     ) -> Result<(Vec<OsString>, Workplace), VersionError> {
         let kept = self.manifest(version).filter(|_| self.is_intact(version));
         let kept = kept.ok_or(VersionError::Missing(version))?;
-        let (place, copies) =
-            (Workplace::new(&self.directory)?, copy_roots(&kept, &self.path(version)));
+        let mut place = Workplace::new(&self.directory)?;
+        let copies = copy_roots(&kept, &self.path(version));
         let (roots, mut command) = (copy_roots(&kept, place.path()), kept.command.clone());
+        place.migrations = kept.migrations.as_ref().map(|(number, path)| roots[*number].join(path));
         for (number, path) in &kept.files {
             workplace::share(&copies[*number].join(path), &roots[*number].join(path))?;
         }

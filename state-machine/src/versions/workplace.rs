@@ -19,7 +19,11 @@ const MAX_LINKS: usize = 10_000;
 
 /// Dropping it removes the directory, so it must outlive the program's process.
 #[derive(Debug)]
-pub(crate) struct Workplace(PathBuf);
+pub(crate) struct Workplace {
+    path: PathBuf,
+    /// The directory of the copy's migrations, if the version has one.
+    pub(crate) migrations: Option<PathBuf>,
+}
 
 impl Workplace {
     /// Creates an empty one.
@@ -27,18 +31,18 @@ impl Workplace {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let path = store.join(DIRECTORY).join(NEXT.fetch_add(1, Ordering::Relaxed).to_string());
         fs::create_dir_all(&path)?;
-        Ok(Self(path))
+        Ok(Self { path, migrations: None })
     }
 
     pub(super) fn path(&self) -> &Path {
-        &self.0
+        &self.path
     }
 }
 
 impl Drop for Workplace {
     fn drop(&mut self) {
         // The next start of this process tries again.
-        drop(fs::remove_dir_all(&self.0));
+        drop(fs::remove_dir_all(&self.path));
     }
 }
 

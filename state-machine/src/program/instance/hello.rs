@@ -1,6 +1,7 @@
 //! Starts a process of the program, and reads what it says about itself in its answer to `hello`.
 
 use std::cell::{Cell, RefCell};
+use std::path::Path;
 use std::sync::Arc;
 
 use protocol::machine::surroundings::Surroundings;
@@ -82,7 +83,10 @@ impl<L: Launcher> Instance<L> {
         running.surroundings = Surroundings::new(parts);
         // A program that owns its state may use the name for something else.
         if answer.asks_for_tables() {
-            running.tables = Some(Arc::new(declaration_of(&answer, &running.surroundings)?));
+            let workplace = plan.as_ref().and_then(Plan::workplace);
+            let kept_migrations = workplace.as_ref().and_then(|place| place.migrations.as_deref());
+            let declaration = declaration_of(&answer, &running.surroundings, kept_migrations)?;
+            running.tables = Some(Arc::new(declaration));
             running.max_line_bytes = MAX_LINE_BYTES;
         }
         if let Some((choice, plan)) = self.versions.as_ref().zip(plan) {
@@ -117,11 +121,20 @@ impl<L: Launcher> Instance<L> {
     }
 }
 
+/// `kept_migrations` is the directory of the migrations, if the program runs from the copy of a version.
 fn declaration_of(
     hello: &Answer,
     surroundings: &Surroundings,
+    kept_migrations: Option<&Path>,
 ) -> Result<Declaration, ProgramError> {
-    let read = Declaration::read(hello.name.as_deref(), &hello.tables);
+    let mut tables = hello.tables.clone();
+    // A program may search upwards for its project, as for a `package.json`. If the copy's own project has moved, the
+    // search ends in the project around the data directory, whose migrations are those of another version.
+    if let Some((named, kept)) = tables.get_mut("directory").zip(kept_migrations) {
+        *named = kept.to_string_lossy().into();
+    }
+
+    let read = Declaration::read(hello.name.as_deref(), &tables);
     let mut declaration = read.map_err(|error| ProgramError::Reported(error.to_string()))?;
 
     // No package says that it is one, and a bundle has none of its files. But each sends these members, even if empty.
