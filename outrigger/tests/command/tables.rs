@@ -76,6 +76,18 @@ fn program_without_a_package_loses_no_cent() {
     cluster.refuses(&["submit", r#"add {"name": "tea", "amount": 0.1}"#], "is a float");
 }
 
+/// Found by the simulator: after a discard and a restart of `raft`, the node waited for an operator, and held up upgrades.
+#[test]
+fn tables_without_their_attachment_are_rebuilt() {
+    let Some(cluster) = start("1") else { return };
+    cluster.client(&["submit", ADD]);
+    cluster.control(&["stop"]);
+
+    fs::remove_file(format!("{}/node1/machine/attachment", cluster.data())).unwrap();
+    cluster.start(&[]);
+    assert_eq!(cluster.client(&["submit", ADD]), "2\n");
+}
+
 #[test]
 fn tables_survive_a_killed_leader_and_an_exception_restarts_nothing() {
     let Some(cluster) = start("3") else { return };

@@ -401,7 +401,12 @@ impl World {
             self.cut_power(slot);
         }
         if ran {
-            return self.kill_machine(slot);
+            self.kill_machine(slot);
+            // The real process sets damaged files aside.
+            if matches!(error, MachineError::Damaged { .. }) {
+                self.slots[slot].machine_disk.erase();
+            }
+            return;
         }
         self.slots[slot].machine_disk.process_ends();
         let pause = self.rng.random_range(20 * MS..2 * SECOND);

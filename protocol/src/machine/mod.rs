@@ -108,7 +108,7 @@ pub trait StateMachineService {
     async fn validate(request: Validate) -> Result<ValidationResult, AccessError>;
 
     /// Discards the state, because it differs from the state of the other nodes. A program without
-    /// storage starts again empty. Any other state machine rejects `attach` with
+    /// storage starts again empty, and so do tables. Any other state machine rejects `attach` with
     /// [`AttachError::NoRecord`] until its directory is empty.
     async fn discard(request: Discard) -> Result<(), AccessError>;
 }

@@ -123,6 +123,11 @@ impl<M: Machine, T> Host<M, T> {
         }
         let applied_index = self.machine.applied().index;
         if self.attachment.is_none() && applied_index > 0 {
+            // All files of tables are the node's own, so the node can set them aside, and rebuild them.
+            if self.machine.has_tables() {
+                let what = "they were discarded, or do not name their cluster".to_owned();
+                return Err(MachineError::Damaged { doing: "attaching the tables", what });
+            }
             return Ok((Err(AttachError::NoRecord { applied_index }), Vec::new()));
         }
         let mut fenced = Vec::new();
