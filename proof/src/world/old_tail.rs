@@ -11,6 +11,7 @@ use rand::RngExt;
 use tokio::sync::oneshot;
 
 use super::World;
+use super::machine::FIRST_VERSION;
 
 pub const RUN_BY_EACH: &str = "old tails that each copy must run";
 pub const WITHOUT_RESULTS: &str = "old tails whose commands lack their results";
@@ -33,6 +34,8 @@ impl World {
         let mut payloads = vec![
             of(Kind::Machine, PROGRAM_TYPE.into()),
             of(Kind::Level, Command::level_body(level)),
+            // Each release has named the first version at once. Without that, any version could run the old commands.
+            of(Kind::Switch, Command::switch_body(FIRST_VERSION, Some(Index(1)))),
         ];
         payloads.extend(runs_once.then(results_begin));
         payloads.extend((0..COMMANDS).map(|it| of(Kind::Apply, format!("PUT old{it} v").into())));
