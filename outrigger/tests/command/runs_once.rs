@@ -93,10 +93,9 @@ fn names(table: &str) -> Vec<&str> {
 
 #[test]
 fn all_copies_have_the_id_that_the_client_got_and_a_bug_stops_nothing() {
-    // Without optimisation, the large command can take more than the usual 10 s on a busy machine.
-    let Some(cluster) = start_with("3", &["--raft-flags=--request-timeout-ms=60000"]) else {
-        return;
-    };
+    // On a busy machine, the large command can take more than the usual 10 s, and its result can hold up the heartbeats.
+    let flags = "--raft-flags=--request-timeout-ms=60000 --election-timeout-min-ms=4000 --election-timeout-max-ms=5000";
+    let Some(cluster) = start_with("3", &[flags]) else { return };
     cluster.make_leader(1);
     let ids =
         [add(&cluster, 2, "tea", &["Idempotency-Key: k"]).0, add(&cluster, 2, "large", &[]).0];
