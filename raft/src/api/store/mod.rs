@@ -89,8 +89,7 @@ impl<'a> StoreClient<'a> {
         (source, after): (Source, Index),
         inquiry: Inquiry,
     ) -> Result<A, StoreError> {
-        let answer = self.query_store(deadline, source, &inquiry.into_query(), after).await?;
-        A::decode(answer).map_err(|_other| StoreError::Unsupported(MalformedAnswer.to_string()))
+        decoded(self.query_store(deadline, source, &inquiry.into_query(), after).await?)
     }
 
     /// Begins the history, if the query needs it.
@@ -202,6 +201,10 @@ impl<'a> StoreClient<'a> {
             told == 0 || commits.applied.0 < acknowledged.max(told) || !commits.is_attached();
         is_behind && self.shared.leader.borrow().is_some()
     }
+}
+
+fn decoded<A: Message + Default>(answer: Bytes) -> Result<A, StoreError> {
+    A::decode(answer).map_err(|_other| StoreError::Unsupported(MalformedAnswer.to_string()))
 }
 
 fn answer_of(outcome: Outcome) -> Result<Bytes, StoreError> {

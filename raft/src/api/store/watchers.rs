@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use protocol::etcd::inquiry::Inquiry;
-use protocol::etcd::{History, HistoryPart, HistoryRequest, read_history};
+use protocol::etcd::{History, HistoryPart, HistoryRequest, Refusal, read_history};
 use tokio::time::sleep;
 
-use super::{Source, StoreClient, StoreError};
+use super::{Source, StoreClient, StoreError, decoded};
 use crate::api::calls::ClientServer;
 use crate::api::handles::{Turn, Watchers};
 use crate::consensus::Index;
@@ -99,6 +99,8 @@ impl StoreClient<'_> {
         }
     }
 
+    /// Reads the store of this node. A watch is created only once the history has begun, so a store without one is behind.
+    /// It is not asked to begin the history, because that write would end all watches if the leader failed meanwhile.
     async fn history(
         &self,
         request: HistoryRequest,
@@ -109,10 +111,20 @@ impl StoreClient<'_> {
             if self.shared.is_stopping() {
                 return Err(StoreError::NoAnswer("this node is stopping".to_owned()));
             }
-            let here = (Source::ThisNode, Index(0));
-            let ask = |part| self.inquire(deadline, here, Inquiry::follow(part, is_for_client));
+            let ask = |part| async move {
+                let query = Inquiry::follow(part, is_for_client).into_query();
+                decoded(self.read_store(deadline, Source::ThisNode, &query, Index(0)).await?)
+            };
             match read_history(request.clone(), ask).await {
-                Err(StoreError::Busy) if Instant::now() < deadline => sleep(self.shared.tick).await,
+                Err(StoreError::Busy | StoreError::Refused(Refusal::NoHistory))
+                    if Instant::now() < deadline =>
+                {
+                    sleep(self.shared.tick).await;
+                }
+                Err(StoreError::Refused(Refusal::NoHistory)) => {
+                    let reason = "the store of this node is behind";
+                    return Err(StoreError::NoAnswer(reason.to_owned()));
+                }
                 history => return history,
             }
         }
@@ -163,5 +175,57 @@ impl Watcher {
 impl Drop for Watcher {
     fn drop(&mut self) {
         self.server.shared.watchers.lock().remove(self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use prost::Message as _;
+    use protocol::client::{Answer, Outcome};
+    use protocol::etcd::KeyRange;
+    use protocol::etcd::messages::{Event, KeyValue};
+    use tokio::sync::{mpsc, watch};
+
+    use super::*;
+    use crate::api::handles::{Handles, Shared};
+    use crate::pipeline::digest_entries::EntriesEvent;
+
+    /// Answers like a node that reaches no leader, and whose store lacks the history at the second and third read.
+    async fn lag_behind(mut events: mpsc::Receiver<EntriesEvent>, part: HistoryPart) {
+        let mut reads = 0;
+        while let Some(EntriesEvent::QueryCopy { reply, .. }) = events.recv().await {
+            reads += 1;
+            let outcome = if (2..=3).contains(&reads) {
+                Outcome::Refused(Refusal::NoHistory.text().into())
+            } else {
+                Outcome::Done(part.encode_to_vec().into())
+            };
+            drop(reply.send(Ok(Answer { read_index: 0, outcome })));
+        }
+    }
+
+    /// Found by a test that kills the leader right after it has created a watch at a follower.
+    #[tokio::test]
+    async fn watch_waits_for_a_store_that_is_behind_and_needs_no_leader() {
+        let (_directory, shared, events) = Shared::for_tests();
+        let (_is_running, committed) = watch::channel(Index(8));
+        let server = ClientServer::new(Handles::without_pipeline(Shared { committed, ..shared }));
+        let pair = KeyValue { key: "a".into(), mod_revision: 8, ..KeyValue::default() };
+        let changes = vec![Event { kv: Some(pair), ..Event::default() }];
+        let part = HistoryPart {
+            revision: 8,
+            first_revision: 8,
+            events: changes.clone(),
+            ..HistoryPart::default()
+        };
+        tokio::spawn(lag_behind(events, part));
+
+        let request = HistoryRequest::new(KeyRange::of_prefix(Bytes::new()), 8);
+        let deadline = Instant::now() + Duration::from_mins(1);
+        let (watcher, _) = StoreClient::of(&server).watch_keys(deadline, request).await.unwrap();
+
+        let expected = History::Changes { events: changes, next: 9, has_more: false };
+        assert_eq!(watcher.next().await, Ok(expected));
     }
 }
