@@ -2,7 +2,7 @@
 # file, so the chart can copy it into any other image.
 #
 # Works with the classic builder and with BuildKit: no syntax line, --mount, --chmod or heredoc.
-ARG RUST_IMAGE=rust:1.95-slim-bookworm
+ARG RUST_IMAGE=rust:1.100-slim-bookworm
 ARG RUNTIME_IMAGE=debian:bookworm-slim
 
 # Only manifests and empty crate roots. They change only with the dependencies, so the layer with

@@ -81,7 +81,7 @@ impl Error {
         }
 
         let causes = std::iter::successors(Some(error as &dyn std::error::Error), |it| it.source());
-        let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+        let cause = causes.last().map_or_default(ToString::to_string);
         let cause = cause.split(['<', '\n']).next().unwrap_or_default();
         if ["CaUsedAsEndEntity", "UnknownIssuer"].iter().any(|word| cause.contains(word)) {
             Self::Request(UNTRUSTED.to_owned())

@@ -121,7 +121,10 @@ static METHODS: sqlite3_io_methods = sqlite3_io_methods {
     xCheckReservedLock: passed!(xCheckReservedLock(out: *mut c_int) -> c_int, SQLITE_IOERR),
     xFileControl: passed!(xFileControl(code: c_int, it: *mut c_void) -> c_int, SQLITE_IOERR),
     xSectorSize: passed!(xSectorSize() -> c_int, 0),
-    xShmMap: passed!(xShmMap(at: c_int, bytes: c_int, grows: c_int, out: *mut *mut c_void) -> c_int, SQLITE_IOERR),
+    xShmMap: passed!(
+        xShmMap(at: c_int, bytes: c_int, grows: c_int, out: *mut *mut c_void) -> c_int,
+        SQLITE_IOERR
+    ),
     xShmLock: passed!(xShmLock(first: c_int, count: c_int, how: c_int) -> c_int, SQLITE_IOERR),
     xShmBarrier: passed!(xShmBarrier(), ()),
     xShmUnmap: passed!(xShmUnmap(deletes: c_int) -> c_int, SQLITE_IOERR),

@@ -66,7 +66,7 @@ fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 
 /// Continues SQLite's own checksum. The header of the WAL says how to read a word.
 fn add(sum: [u32; 2], bytes: &[u8], word: fn([u8; 4]) -> u32) -> [u32; 2] {
-    bytes.chunks_exact(8).fold(sum, |[first, second], pair| {
+    bytes.as_chunks::<8>().0.iter().fold(sum, |[first, second], pair| {
         let first = first.wrapping_add(word(array(pair, 0))).wrapping_add(second);
         [first, second.wrapping_add(word(array(pair, 4))).wrapping_add(first)]
     })

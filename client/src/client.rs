@@ -1,6 +1,5 @@
 //! The client: commands and reads for any state machine, and the status of nodes.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -238,7 +237,7 @@ impl Client {
     pub async fn log_filter(&self, filter: Option<String>) -> Result<LogFilter, Error> {
         let ask = |client: NodeClient, context| {
             let filter = filter.clone();
-            async move { client.log_filter(context, filter).await.map(Ok::<_, Infallible>) }
+            async move { client.log_filter(context, filter).await.map(Ok::<_, !>) }
         };
         let deadline = self.deadline();
         let answer = if filter.is_none() {
@@ -367,14 +366,14 @@ impl Client {
 async fn ask_status(
     client: NodeClient,
     context: Context,
-) -> Result<Result<NodeStatus, Infallible>, RpcError> {
+) -> Result<Result<NodeStatus, !>, RpcError> {
     client.status(context).await.map(Ok)
 }
 
 pub(crate) async fn ask_members(
     client: NodeClient,
     context: Context,
-) -> Result<Result<Vec<MemberStatus>, Infallible>, RpcError> {
+) -> Result<Result<Vec<MemberStatus>, !>, RpcError> {
     client.members(context).await.map(Ok)
 }
 

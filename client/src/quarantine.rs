@@ -78,7 +78,7 @@ mod tests {
         let mut nodes = vec![node("1", "leader", 6), node("2", "follower", 0)];
         nodes.extend([node("3", "learner", 6), node("4", "follower", 8)]);
         change(&mut nodes);
-        check(&nodes, 7).err().map(|it| it.to_string()).unwrap_or_default()
+        check(&nodes, 7).err().map_or_default(|it| it.to_string())
     }
 
     #[test]

@@ -411,7 +411,6 @@ impl<'a> RetryLoop<'a> {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
 
     use protocol::wire::{Hello, Listener, Service};
 
@@ -432,7 +431,7 @@ mod tests {
         let (_io, connection) =
             tokio::join!(answer_hello, retrier.connections.get(&endpoint, deadline));
         connection.unwrap();
-        let answered = async |_client, _context| Ok(Ok::<_, Infallible>(()));
+        let answered = async |_client, _context| Ok(Ok::<_, !>(()));
         let first_poll = retrier.retry(deadline, answered).now_or_never();
         assert!(matches!(first_poll, Some(Ok(()))), "{first_poll:?}");
     }

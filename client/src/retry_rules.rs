@@ -1,7 +1,6 @@
 //! Which errors are retried, and where; and whether a failed command may have been applied. No I/O.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
@@ -275,8 +274,8 @@ impl From<RpcError> for AttemptError {
     }
 }
 
-impl From<Infallible> for AttemptError {
-    fn from(never: Infallible) -> Self {
+impl From<!> for AttemptError {
+    fn from(never: !) -> Self {
         match never {}
     }
 }

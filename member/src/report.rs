@@ -27,7 +27,7 @@ impl Reporter {
         match event {
             Event::StateChanged { name, node, address, before, after, incarnation, .. } => {
                 // As in the log of `raft`. The member id would be a second id for the same node.
-                let id = node.map(|id| format!("/{id:016x}")).unwrap_or_default();
+                let id = node.map_or_default(|id| format!("/{id:016x}"));
                 let peer = format!("{}{id}", name.escape_debug());
                 let before = before.map_or("unknown".to_owned(), |state| state.to_string());
                 match after {

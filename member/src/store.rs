@@ -187,7 +187,7 @@ fn replace(disk: &impl Disk, directory: &Path, saved: &Saved) -> io::Result<()> 
 
 fn encode(saved: &Saved) -> Vec<u8> {
     let mut bytes = [&MAGIC[..], &[VERSION]].concat();
-    bytes = postcard::to_extend(saved, bytes).expect("plain data encodes into memory");
+    postcard::to_extend(saved, &mut bytes).expect("plain data encodes into memory");
     let crc = crc32c::crc32c(&bytes);
     bytes.extend_from_slice(&crc.to_be_bytes());
     bytes

@@ -153,7 +153,7 @@ impl<E: Engine> KvProgram<E> {
     fn plans(&self) -> anyhow::Result<Plans> {
         let get = Command::Get { key: KEY.into() }.encode()?;
         let CommandResult::Done(answer) = self.kv.query(&get)? else { anyhow::bail!("no plans") };
-        Ok(Plans::decode(decode_value(&answer)?.as_deref())?)
+        Plans::decode(decode_value(&answer)?.as_deref())
     }
 
     fn refuses(&self, index: u64) -> bool {
@@ -175,7 +175,7 @@ impl<E: Engine> KvProgram<E> {
                 plans.plan(index / every);
             }
         }
-        Ok(self.changed_plans.send(postcard::to_stdvec(&plans)?)?)
+        Ok(self.changed_plans.send(postcard::to_vec(&plans)?)?)
     }
 
     fn apply(&mut self, request: &Value) -> anyhow::Result<Vec<Value>> {

@@ -346,7 +346,7 @@ impl Token {
 }
 
 fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("plain values can be encoded")
+    postcard::to_vec(value).expect("plain values can be encoded")
 }
 
 fn now_s() -> u64 {

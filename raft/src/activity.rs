@@ -59,7 +59,7 @@ impl Activity {
         command: &[u8],
         end: &Result<Submitted, SubmitError>,
     ) {
-        let reason = end.as_ref().err().map(SubmitError::to_string).unwrap_or_default();
+        let reason = end.as_ref().err().map_or_default(SubmitError::to_string);
         let (outcome, answer) = match end.as_ref().map(|submitted| &submitted.outcome) {
             Ok(Outcome::Done(result)) => ("applied", &result[..]),
             Ok(Outcome::AlreadyApplied) => ("applied", &[][..]),
@@ -101,7 +101,7 @@ impl Activity {
         let lists = self.lock();
         let before = |ago| {
             let found = lists.seconds.iter().find(|(second, _)| second + ago == now_ms / 1_000);
-            found.map(|(_, counts)| *counts).unwrap_or_default()
+            found.map_or_default(|(_, counts)| *counts)
         };
         (1..=SECONDS as u64).rev().map(before).collect()
     }

@@ -27,6 +27,8 @@ if [[ ! -x $place/$program ]]; then
   # With their old times, cargo would take the files of another commit with the same version for built.
   git -C "$root" archive "$commit" | tar -x --touch -C "$place/build"
   cd "$place/build"
+  # It names a compiler that this machine may lack.
+  cp "$root/rust-toolchain.toml" .
   unset RUSTC_WORKSPACE_WRAPPER
   # Cargo tells the crates of two trees apart only by their versions and settings, and no other build has these.
   settings=()

@@ -143,7 +143,7 @@ impl<M: Machine> Connection<M> {
                 (it as &mut dyn Any).downcast_mut().and_then(AnyMachine::runs_once)
             })
         });
-        let answer = asked.await??.map(Answer::into_bytes).unwrap_or_default();
+        let answer = asked.await??.map_or_default(Answer::into_bytes);
         Ok(locked(&self.session.pieces).begin_answer(answer))
     }
 

@@ -104,7 +104,7 @@ impl Run {
             None if now < self.begin => Some(false),
             None => {
                 let take = |left: u64| left.checked_sub(1);
-                let taken = self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+                let taken = self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, take);
                 taken.is_ok().then_some(true)
             }
         }

@@ -171,7 +171,7 @@ async fn warn_of_unknown_calls(
     let Ok(Some(known)) = first else { return };
     for name in names.into_iter().filter(|name| !known.contains(name)) {
         let meant = nearest(name, known.iter().map(String::as_str));
-        let advice = meant.map(|it| format!(". Did you mean {it}?")).unwrap_or_default();
+        let advice = meant.map_or_default(|it| format!(". Did you mean {it}?"));
         super::warn(&format!(
             "--call: the cluster has no command or query with the name {name:?}{advice}"
         ));

@@ -1,6 +1,5 @@
 //! The commands of the key-value store. Their arguments and output follow from [`VERBS`].
 
-use std::convert::Infallible;
 use std::ffi::OsString;
 use std::time::Duration;
 
@@ -61,7 +60,7 @@ fn definition(verb: &Verb) -> Option<clap::Command> {
         let words = word(id, shown).required(true).action(ArgAction::Append).num_args(1..);
         words.trailing_var_arg(true).allow_hyphen_values(true)
     };
-    let Ok(_blank) = verb.command::<Infallible>(|slot| {
+    let Ok(_blank) = verb.command::<!>(|slot| {
         let so_far = std::mem::take(&mut command);
         command = match slot {
             Slot::Key(_) => so_far.arg(word("key", "KEY").required(true).help("1 to 4096 bytes")),

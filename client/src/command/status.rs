@@ -173,7 +173,7 @@ fn lines_of(told: &Details, members: &[MemberStatus]) -> String {
     rows.push(row(["fsync", fsync]));
     rows.push(row(["version", &status.version]));
     if let Some(LevelStatus { cluster, known }) = told.level {
-        let known = known.map(|known| format!(" (this node knows {known})")).unwrap_or_default();
+        let known = known.map_or_default(|known| format!(" (this node knows {known})"));
         rows.push(row(["level", &format!("{cluster}{known}")]));
     }
     let writes = match (&told.health, told.failure()) {

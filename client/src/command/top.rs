@@ -80,7 +80,7 @@ fn lines(ShownOverview { all, hides_data }: &ShownOverview, height: usize) -> Ve
             node.role.clone(),
             known(node.term.to_string()),
             known(node.lag.unwrap_or_default().to_string()),
-            known(node.disk_free_bytes.map(size_text).unwrap_or_default()),
+            known(node.disk_free_bytes.map_or_default(size_text)),
             known(node.version.clone()),
             node.program.clone().unwrap_or_else(|| "-".to_owned()),
         ]
@@ -128,8 +128,7 @@ fn facts(Overview { seconds, machine, backups, now_ms, .. }: &Overview) -> Vec<V
         row(["machine", &format!("{}: {}", machine.kind, machine.state)]),
     ];
     if let Some(size) = machine.size {
-        let quota =
-            machine.quota_bytes.map(|it| format!(" of {}", size_text(it))).unwrap_or_default();
+        let quota = machine.quota_bytes.map_or_default(|it| format!(" of {}", size_text(it)));
         facts.push(row(["size", &format!("{} keys, {}{quota}", size.keys, size_text(size.bytes))]));
     }
     facts.extend(machine.next_timer_ms.map(|at_ms| row(["next timer", &utc(at_ms)])));

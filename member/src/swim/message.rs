@@ -135,7 +135,7 @@ impl BodyWriter {
 }
 
 fn encode<T: Serialize>(item: &T) -> Vec<u8> {
-    postcard::to_stdvec(item).expect("plain data of known shape encodes into memory")
+    postcard::to_vec(item).expect("plain data of known shape encodes into memory")
 }
 
 /// Decodes a body. If any part is invalid, nothing is returned.

@@ -35,7 +35,7 @@ fn find(archive: &Archive, last: u64) -> Result<Vec<LaterEffect>> {
     let first = all.first_key_value().map_or(u64::MAX, |(at, _)| at.0).min(last + 1);
     let mut each = |Line { entry, .. }, run: Option<Run>| {
         for PlannedEffect { number, name, args, id } in
-            run.map(|it| Logged::of(&it.writes).effects).unwrap_or_default()
+            run.map_or_default(|it| Logged::of(&it.writes).effects)
         {
             let at = Position(entry.index, number);
             if entry.index > last || all.contains_key(&at) {

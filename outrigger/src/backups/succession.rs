@@ -297,7 +297,7 @@ mod tests {
     fn second_restore_must_end_the_first_one_too() {
         let check = |all: &Folders, ids: &[&str]| {
             let ids: Vec<_> = ids.iter().map(|id| (*id).to_owned()).collect();
-            all.check_replaced(&ids).err().map(|error| error.to_string()).unwrap_or_default()
+            all.check_replaced(&ids).err().map_or_default(|error| error.to_string())
         };
         let restored = folders(&[("old", 1, 40, Some(50)), ("new", 51, 60, None)]);
         assert!(check(&restored, &["old"]).ends_with("--replaces old,new"));

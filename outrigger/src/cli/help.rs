@@ -54,7 +54,7 @@ fn list(definition: &Command, groups: &[(&str, &str)]) -> String {
         // Writing to a string cannot fail.
         let _ = writeln!(text, "{heading}:");
         for command in names.split(' ').filter_map(|name| definition.find_subcommand(name)) {
-            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+            let about = command.get_about().map_or_default(ToString::to_string);
             let _ = writeln!(text, "  {:<12} {about}", command.get_name());
         }
         text.push('\n');

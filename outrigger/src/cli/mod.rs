@@ -223,7 +223,7 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
                 Some(past::read_results),
             ),
             Err(error) => {
-                fail(&error.into());
+                eprint_line(&format!("outrigger: {error}"));
                 ExitCode::from(NO_LEADER)
             }
         };

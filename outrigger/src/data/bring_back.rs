@@ -15,7 +15,7 @@ use super::editor::{Editor, select};
 use crate::backups::save::SourceArgs;
 use crate::backups::scratch;
 use crate::data::export::{read_cluster, read_past};
-use crate::os::output::{eprint_line, print_line};
+use crate::os::output::{eprint_line, print_line, succeed_with};
 use crate::os::sweeper;
 use crate::os::waiting::runtime;
 
@@ -119,7 +119,7 @@ pub(crate) fn bring_back(
     let mut lines: Vec<_> =
         parts.iter().zip(&tallies).flat_map(|(part, it)| describe(part, it, choice)).collect();
     lines.extend((choice.dry_run || rows == 0).then(|| "Nothing was changed.".to_owned()));
-    print_line(&lines.join("\n"))
+    succeed_with(&lines.join("\n"))
 }
 
 /// Adds what the cluster has done with the rows that were chosen.

@@ -10,7 +10,7 @@ use state_machine::tables::sources::{Choices, Files, ImportTrial};
 use super::editor::{Editor, Progress, select};
 use crate::backups::save::SourceArgs;
 use crate::data::export::read_cluster;
-use crate::os::output::{eprint_line, print_line};
+use crate::os::output::{eprint_line, succeed_with};
 use crate::os::sweeper;
 use crate::os::waiting::runtime;
 
@@ -63,5 +63,5 @@ pub(crate) fn import(
         let done = Editor::new(&source).import(rows, move |sink| files.send(sink))?;
         format!("Success! Rows imported at entry {}: {rows}", done.entry)
     };
-    print_line(&format!("{summary}\n{}", tables.join("\n")))
+    succeed_with(&format!("{summary}\n{}", tables.join("\n")))
 }

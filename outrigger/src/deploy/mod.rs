@@ -247,7 +247,7 @@ impl Deployment<'_> {
         }
         let Some(node) = hosts::newest(&self.hosts) else { return };
         let (version, voters) =
-            (node.version.map(|it| it.to_string()).unwrap_or_default(), node.status.voters.len());
+            (node.version.map_or_default(|it| it.to_string()), node.status.voters.len());
         say(&format!(
             "Deployed in {} s: version {version}, and {} of {voters} voters work.",
             took.as_secs(),

@@ -304,8 +304,7 @@ impl Deployment<'_> {
             })?;
             let (name, at) =
                 (listed.name(), self.hosts.iter().position(|it| it.name == listed.name()));
-            let members =
-                hosts::newest(&self.hosts).map(|it| it.members.clone()).unwrap_or_default();
+            let members = hosts::newest(&self.hosts).map_or_default(|it| it.members.clone());
             let own = members.iter().filter(|it| it.configured != "none").filter(|member| {
                 let is_of_other = self.hosts.iter().any(|it| {
                     !it.leaves && it.facts.node.as_ref().is_some_and(|it| it.status.id == member.id)

@@ -236,7 +236,7 @@ fn newest_error(all: &Functions, function: &Function) -> String {
     let mut failures = all.failures.iter();
     let newest =
         failures.find(|failure| failure.kind == function.kind && failure.name == function.name);
-    newest.map(|failure| format!(": {}", failure.error)).unwrap_or_default()
+    newest.map_or_default(|failure| format!(": {}", failure.error))
 }
 
 #[cfg(test)]

@@ -295,7 +295,7 @@ impl Foreground {
         }
         let client = Client::new(self.found.description.client_options());
         let answer = client.query(state_machine::WARNINGS_QUERY.into()).await;
-        let of_program = answer.map(|it| as_warnings(&it.result)).unwrap_or_default();
+        let of_program = answer.map_or_default(|it| as_warnings(&it.result));
         of_program + &warning_of_edition(&self.found.description).await.unwrap_or_default()
     }
 

@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum};
 use protocol::internal::system::RUNS_PROCESSES;
 
 use crate::os::files::real_path;
-use crate::os::output::print_line;
+use crate::os::output::succeed_with;
 use crate::os::shell::for_shell;
 
 /// The name of the app in the templates.
@@ -179,7 +179,7 @@ pub(crate) fn run(Init { directory, language, web }: &Init) -> Result<ExitCode> 
     let files: Vec<_> = templates.iter().map(|(path, _)| *path).chain(package).collect();
     let enter = if is_here { String::new() } else { format!("  cd {}\n", for_shell(directory)) };
     let next = if *web { VISIT } else { CALLS };
-    print_line(&format!(
+    succeed_with(&format!(
         "Wrote the app {name} to {shown}: {}\n\n{}\n\n{next}",
         files.join(", "),
         first_steps(*language, *web, &enter)

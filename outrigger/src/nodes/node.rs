@@ -30,7 +30,7 @@ use crate::backups::scratch::source_of_load;
 use crate::backups::succession::{self, Replaced};
 use crate::os::error::usage;
 use crate::os::files::real_path;
-use crate::os::output::print_line;
+use crate::os::output::succeed_with;
 use crate::os::ports;
 use crate::supervisor::control::{self, ControlError};
 use crate::supervisor::{
@@ -147,7 +147,7 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
         tracing::warn!("{warning}");
     }
     if config.given.common.print_config {
-        return print_line(&config.to_text());
+        return succeed_with(&config.to_text());
     }
     let Config { given, mut node, etcd_port, .. } = config;
     let directory = real_path(&node.dir)?;

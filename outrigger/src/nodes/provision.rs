@@ -14,7 +14,7 @@ use protocol::keys::{ClusterKeys, KeyFile};
 use tempfile::NamedTempFile;
 
 use crate::os::error::usage;
-use crate::os::output::print_line;
+use crate::os::output::succeed_with;
 use crate::supervisor::commands::ClusterArgs;
 
 /// Arguments of `outrigger new-key`.
@@ -39,7 +39,7 @@ pub(crate) fn new_key(NewKey { grace, archive, cluster }: &NewKey) -> Result<Exi
         let file = KeyFile::new(&cluster.find()?.description.node(1).key_file);
         keys = keys.retiring(&file.read()?.context("the node has no key yet")?, *grace);
     }
-    print_line(keys.to_text().trim_end())
+    succeed_with(keys.to_text().trim_end())
 }
 
 fn new_archive_key(file: &Path) -> Result<ExitCode> {
@@ -74,7 +74,7 @@ fn new_archive_key(file: &Path) -> Result<ExitCode> {
     } else {
         ""
     };
-    print_line(&format!(
+    succeed_with(&format!(
         "Wrote a new key to {}.{others}\nKeep a copy of this file away from the machines, such as in a password manager. \
          Without it, nobody can restore the archive.",
         file.display()

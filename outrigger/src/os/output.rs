@@ -27,9 +27,17 @@ pub(crate) fn eprint_line(line: &str) {
 ///
 /// # Errors
 /// [`CommandError::Interrupted`] if the reader, such as `head`, has closed the pipe.
-pub(crate) fn print_line(line: &str) -> Result<ExitCode> {
+pub(crate) fn print_line(line: &str) -> Result<()> {
     match io::stdout().lock().write_all(format!("{line}\n").as_bytes()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => bail!(CommandError::Interrupted),
-        other => Ok(other.map(|()| ExitCode::SUCCESS)?),
+        other => Ok(other?),
     }
+}
+
+/// Prints the last line of a command that has succeeded.
+///
+/// # Errors
+/// As for [`print_line`].
+pub(crate) fn succeed_with(line: &str) -> Result<ExitCode> {
+    print_line(line).map(|()| ExitCode::SUCCESS)
 }

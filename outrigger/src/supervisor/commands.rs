@@ -15,7 +15,7 @@ use protocol::spelling::nearest;
 use raft_client::NodeStatus;
 
 use crate::os::logs::{self, Follower};
-use crate::os::output::print_line;
+use crate::os::output::{print_line, succeed_with};
 use crate::os::shell::invoked_as;
 use crate::os::waiting::{pause, runtime};
 use crate::supervisor::control::{
@@ -40,7 +40,7 @@ pub(crate) struct ClusterArgs {
 impl ClusterArgs {
     /// Returns ` --data DIR` if the user gave it, for hints that can be copied.
     pub(crate) fn as_flag(&self) -> String {
-        self.data.as_ref().map(|data| format!(" --data {}", data.display())).unwrap_or_default()
+        self.data.as_ref().map_or_default(|data| format!(" --data {}", data.display()))
     }
 
     pub(crate) fn find(&self) -> Result<RunningSupervisor, ControlError> {
@@ -93,9 +93,9 @@ pub(crate) fn kill(target: &Target) -> Result<ExitCode> {
     wait_until(&mut found, |now| pids(now, node, target.process).is_disjoint(&before))?;
     match target.process {
         Some(program) => {
-            print_line(&format!("Killed {program} of node {node}. It restarts by itself."))
+            succeed_with(&format!("Killed {program} of node {node}. It restarts by itself."))
         }
-        None => print_line(&format!(
+        None => succeed_with(&format!(
             "Killed node {node}. To start it again: {} start {node}{}",
             invoked_as(),
             target.cluster.as_flag()
@@ -111,7 +111,7 @@ pub(crate) fn stop(target: &Selection) -> Result<ExitCode> {
         Err(error @ (ControlError::NoneRuns | ControlError::NotThere { .. }))
             if target.node.is_none() =>
         {
-            return print_line(&format!("Nothing to stop: {error}"));
+            return succeed_with(&format!("Nothing to stop: {error}"));
         }
         Err(error) => return Err(error.into()),
     };
@@ -119,14 +119,14 @@ pub(crate) fn stop(target: &Selection) -> Result<ExitCode> {
         let processes = found.description.processes().filter(|process| process.pid.is_some());
         let (processes, directory) = (processes.count(), found.description.directory.clone());
         stop_all(&mut found)?;
-        return print_line(&format!("Stopped {processes} processes in {}.", directory.display()));
+        return succeed_with(&format!("Stopped {processes} processes in {}.", directory.display()));
     };
     let node = find_node(&found.description, node)?;
     found.ask(&Request::Stop { node, program: target.process })?;
     wait_until(&mut found, |now| pids(now, node, target.process).is_empty())?;
     match target.process {
-        Some(program) => print_line(&format!("Stopped {program} of node {node}.")),
-        None => print_line(&format!("Stopped node {node}.")),
+        Some(program) => succeed_with(&format!("Stopped {program} of node {node}.")),
+        None => succeed_with(&format!("Stopped node {node}.")),
     }
 }
 
@@ -150,7 +150,7 @@ pub(crate) fn start(target: &Target) -> Result<ExitCode> {
     let node = find_node(&found.description, &target.node)?;
     found.ask(&Request::Start { node, program: target.process })?;
     wait_until_running(&mut found, node, target.process)?;
-    print_line(&format!("Node {node} is running."))
+    succeed_with(&format!("Node {node} is running."))
 }
 
 pub(crate) fn add(cluster: &ClusterArgs) -> Result<ExitCode> {
@@ -163,7 +163,7 @@ pub(crate) fn add(cluster: &ClusterArgs) -> Result<ExitCode> {
         0..=5 => "It joins the cluster.",
         _ => "It copies the data. It votes when one of the 5 voters fails.",
     };
-    print_line(&format!("Node {node} is running. {votes}"))
+    succeed_with(&format!("Node {node} is running. {votes}"))
 }
 
 /// Restarts a node, and waits until its old processes have ended.
@@ -248,7 +248,7 @@ pub(crate) fn show_logs(logs: &Logs) -> Result<ExitCode> {
     }
 }
 
-fn print_record(title: &str, record: &str) -> Result<ExitCode> {
+fn print_record(title: &str, record: &str) -> Result<()> {
     print_line(&format!("{title}{}", logs::unfolded(record).replace('\n', &format!("\n{title}"))))
 }
 
@@ -272,7 +272,7 @@ pub(crate) fn list(cluster: &ClusterArgs) -> Result<ExitCode> {
     }
     let tables = all.iter().map(|found| &found.description);
     let tables = tables.map(|it| it.wait().map_or_else(|| table(it), |wait| wait + "\n"));
-    print_line(tables.collect::<Vec<_>>().join("\n").trim_end())
+    succeed_with(tables.collect::<Vec<_>>().join("\n").trim_end())
 }
 
 fn table(cluster: &Description) -> String {
@@ -302,7 +302,7 @@ fn find_node(cluster: &Description, name: &str) -> Result<usize> {
     number.or_else(|| named().map(|index| index + 1)).ok_or_else(|| {
         let names: Vec<_> = cluster.nodes.iter().map(|node| node.name.as_str()).collect();
         let meant = nearest(name, names.iter().copied().chain(["leader"]));
-        let meant = meant.map(|meant| format!(". Did you mean {meant}?")).unwrap_or_default();
+        let meant = meant.map_or_default(|meant| format!(". Did you mean {meant}?"));
         let names = names.join(", ");
         anyhow!("there is no node \"{name}\" here, only {names}{meant}")
     })

@@ -177,7 +177,7 @@ impl Process {
             program: self.program,
             pid: self.pid(),
             state,
-            last_exit: self.last_exit.map(|exit| exit.to_string()).unwrap_or_default(),
+            last_exit: self.last_exit.map_or_default(|exit| exit.to_string()),
             last_exit_code: self.last_exit.map_or(0, Exit::code),
         }
     }

@@ -187,7 +187,7 @@ impl Server {
         let ended = self.running.as_mut().and_then(|running| running.child.try_wait().transpose());
         if let Some(status) = ended {
             // Another part of this process may have reaped it.
-            let exit = status.map(|status| format!(" ({status})")).unwrap_or_default();
+            let exit = status.map_or_default(|status| format!(" ({status})"));
             self.note_end(format!("has ended{exit}"));
         } else if Instant::now() >= self.due {
             if self.running.is_some() { self.check_health() } else { self.start() }

@@ -123,7 +123,7 @@ fn in_words(own: &[&String], other: Option<&String>, count: usize) -> String {
         };
     };
     let read = |item: &str| serde_json::from_str::<Fields>(item).unwrap_or_default();
-    let other = other.map(|item| read(item)).unwrap_or_default();
+    let other = other.map_or_default(|item| read(item));
 
     let (differing, equal): (Vec<_>, Vec<_>) =
         read(first).into_iter().partition(|(name, value)| other.get(name) != Some(value));

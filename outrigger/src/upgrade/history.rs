@@ -220,7 +220,7 @@ impl History {
 }
 
 fn last_of(snapshot: Option<&StoredSnapshot>) -> LogId {
-    snapshot.map(|snapshot| snapshot.meta.last).unwrap_or_default()
+    snapshot.map_or_default(|snapshot| snapshot.meta.last)
 }
 
 fn sessions_of(store: &Store, snapshot: Option<&StoredSnapshot>) -> Result<Sessions> {

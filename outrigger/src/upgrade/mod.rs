@@ -41,7 +41,6 @@ mod switch;
 pub(crate) mod trial;
 mod waiting;
 
-use std::convert::Infallible;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -134,7 +133,7 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
 }
 
 /// Does what `outrigger recompute` does, whenever the cluster waits for that.
-async fn accept_results(cluster: &Description) -> Infallible {
+async fn accept_results(cluster: &Description) -> ! {
     let Options { credentials, connect_timeout, .. } = cluster.client_options();
     loop {
         if let Some((leader, _)) = raft_client::Client::new(cluster.client_options()).leader().await

@@ -69,7 +69,7 @@ pub(super) async fn show_old_ways(cluster: &Description, change: &Change) {
             .is_ok_and(|it| it["rows"] != json!([]))
     }) && let Some(trial) = Box::pin(comparison::load_present(cluster, change)).await
     {
-        print(&trial.prove().await.map(|it| describe_old_ways(&it)).unwrap_or_default());
+        print(&trial.prove().await.map_or_default(|it| describe_old_ways(&it)));
         trial.end().await;
     }
 }

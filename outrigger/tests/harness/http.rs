@@ -32,8 +32,7 @@ impl Reply {
     pub(crate) fn header(&self, name: &str) -> &str {
         self.headers
             .get(name)
-            .map(|value| value.to_str().expect("the headers of our server are text"))
-            .unwrap_or_default()
+            .map_or_default(|value| value.to_str().expect("the headers of our server are text"))
     }
 
     pub(crate) fn text(&self) -> String {

@@ -84,7 +84,7 @@ pub(crate) fn ask(
 pub(crate) fn body(cluster: &Cluster, node: usize, path: &str) -> String {
     let reply =
         Http::connect(cluster, node).and_then(|mut it| it.ask(&format!("GET {path}"), &[], ""));
-    reply.map(|reply| reply.body).unwrap_or_default()
+    reply.map_or_default(|reply| reply.body)
 }
 
 pub(crate) fn is_ready(cluster: &Cluster, node: usize) -> bool {

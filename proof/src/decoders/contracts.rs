@@ -63,7 +63,7 @@ pub(super) fn member_requests(frame: &[u8]) -> bool {
         && let MemberServiceRequest::SetTags { tags } = request.message
         && tags.check().is_ok()
     {
-        let bytes = postcard::to_stdvec(&tags).unwrap().len();
+        let bytes = postcard::to_vec(&tags).unwrap().len();
         assert!(bytes < 1000, "the tags do not fit into a datagram");
     }
     true

@@ -61,10 +61,10 @@ pub(super) fn is_answer<T: Serialize + DeserializeOwned>(frame: &[u8]) -> bool {
 
 /// Checks that a decoded message survives encoding and decoding.
 fn check_round_trip<T: Serialize + DeserializeOwned>(message: &T) {
-    let bytes = postcard::to_stdvec(message).unwrap();
+    let bytes = postcard::to_vec(message).unwrap();
     let (again, rest) = postcard::take_from_bytes::<T>(&bytes).unwrap();
     assert!(rest.is_empty());
-    assert_eq!(postcard::to_stdvec(&again).unwrap(), bytes);
+    assert_eq!(postcard::to_vec(&again).unwrap(), bytes);
 }
 
 /// Encodes a request with this id and a deadline in 10 seconds.
@@ -72,11 +72,11 @@ pub(super) fn request_frame<T: Serialize>(id: u64, message: &T) -> Vec<u8> {
     const REQUEST: u8 = 0;
     let due_in = (10_u64, 0_u32);
     let trace = ([0_u8; 16], 0_u64, 1_u8);
-    postcard::to_stdvec(&(REQUEST, (due_in, trace), id, message)).unwrap()
+    postcard::to_vec(&(REQUEST, (due_in, trace), id, message)).unwrap()
 }
 
 /// Encodes an answer.
 pub(super) fn answer_frame<T: Serialize>(id: u64, message: &T) -> Vec<u8> {
     let message: Result<&T, ()> = Ok(message);
-    postcard::to_stdvec(&(id, message)).unwrap()
+    postcard::to_vec(&(id, message)).unwrap()
 }

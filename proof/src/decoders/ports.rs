@@ -251,8 +251,7 @@ pub(super) fn raft_port_seeds() -> Vec<Vec<u8>> {
         (1..).zip(&requests).map(|(id, request)| request_frame(id, request)).collect();
     let forward = request_frame(1, &PeerServiceRequest::ForwardRest { ticket: 3 });
     let call = |request| batch::Call::Client { id: 1, timeout_ms: 500, request };
-    let calls =
-        requests.into_iter().flat_map(|request| postcard::to_stdvec(&call(request)).unwrap());
+    let calls = requests.into_iter().flat_map(|request| postcard::to_vec(&call(request)).unwrap());
     let mut with_batches = hello(Service::Client);
     with_batches[6] = batch::VERSION;
     vec![

@@ -107,7 +107,7 @@ fn unpack(mut bytes: &[u8], fix_checksums: bool) -> Arc<SimulatedDisk> {
         let mut file = content.to_vec();
         file.resize(content.len().max(usize::from(sectors).min(MAX_SECTORS) * SECTOR_BYTES), 0);
         if fix_checksums {
-            file.chunks_exact_mut(SECTOR_BYTES).enumerate().for_each(fix_checksum);
+            file.as_chunks_mut::<SECTOR_BYTES>().0.iter_mut().enumerate().for_each(fix_checksum);
         }
         disk.overwrite(&name(number), file);
     }
@@ -134,7 +134,7 @@ fn name(number: u8) -> PathBuf {
 
 /// Recomputes the checksum as the format table defines it. Skips blocks of zeros, which were never
 /// written.
-fn fix_checksum((place, block): (usize, &mut [u8])) {
+fn fix_checksum((place, block): (usize, &mut [u8; SECTOR_BYTES])) {
     if block.iter().any(|byte| *byte != 0) {
         let offset = (place * SECTOR_BYTES) as u64;
         let sum = crc32c::crc32c_append(crc32c::crc32c(&offset.to_le_bytes()), &block[4..]);

@@ -43,8 +43,8 @@ impl Plans {
     ///
     /// # Errors
     /// It has other content.
-    pub fn decode(value: Option<&[u8]>) -> postcard::Result<Self> {
-        value.map_or_else(|| Ok(Self::default()), postcard::from_bytes)
+    pub fn decode(value: Option<&[u8]>) -> anyhow::Result<Self> {
+        Ok(value.map(postcard::from_bytes).transpose()?.unwrap_or_default())
     }
 
     /// Returns the number of the timers and of the effects that wait.

@@ -135,7 +135,7 @@ pub(super) fn delete_container_files(pid: &str) {
     for file in fs::read_dir(root.join("dev/shm")).into_iter().flatten().flatten() {
         let name = file.file_name();
         let name = name.to_string_lossy();
-        let owner = name.rsplit_once('_').map(|(_, owner)| owner).unwrap_or_default();
+        let owner = name.rsplit_once('_').map_or_default(|(_, owner)| owner);
         let is_of_a_clock = name.contains("faketime_") && owner.parse::<u32>().is_ok();
         if is_of_a_clock && !root.join("proc").join(owner).exists() {
             let _gone = fs::remove_file(file.path());

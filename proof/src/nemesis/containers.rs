@@ -75,7 +75,7 @@ impl Containers {
             record: Record::default(),
         };
         site.refresh().await?;
-        let address = site.nodes.first().map(|node| node.address.clone()).unwrap_or_default();
+        let address = site.nodes.first().map_or_default(|node| node.address.clone());
         let (prefix, _) = address.rsplit_once('.').context("no container with an address")?;
         prefix.clone_into(&mut site.prefix);
         site.try_out().await;

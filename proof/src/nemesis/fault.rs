@@ -65,7 +65,7 @@ pub enum Kind {
 impl Kind {
     /// Returns the name for the command line.
     pub fn name(self) -> String {
-        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+        self.to_possible_value().map_or_default(|value| value.get_name().to_owned())
     }
 
     /// Returns the requirement that not every machine meets.

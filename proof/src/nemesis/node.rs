@@ -176,7 +176,7 @@ impl Node {
         let places = fs::read_dir(self.data().join(PERFORMERS)).into_iter().flatten().flatten();
         let locks = places.flat_map(|place| fs::read_to_string(place.path().join("program.lock")));
         let pid_in = |lock: String| Pid::from_raw(lock.split(' ').next()?.parse().ok()?);
-        let ours = self.pid(Program::StateMachine).map(children).unwrap_or_default();
+        let ours = self.pid(Program::StateMachine).map_or_default(children);
         signal_all(locks.filter_map(pid_in).filter(|pid| ours.contains(pid)), Signal::CONT);
     }
 

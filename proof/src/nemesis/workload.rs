@@ -263,7 +263,7 @@ pub(super) async fn load_ballast(client: Client, change_every: u64) {
     let value = "b".repeat(BALLAST_BYTES);
     let mismatch = Call::CompareAndSet { expected: Some(String::new()), new: value.clone() };
     let put = Call::Put(value);
-    for number in 0.. {
+    for number in 0..u64::MAX {
         let key = format!("ballast{}", number % BALLAST_KEYS);
         let write = if number % change_every == 0 { &put } else { &mismatch };
         // Any outcome is fine.

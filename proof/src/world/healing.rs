@@ -308,7 +308,7 @@ impl World {
     fn check_exactly_once(&self) {
         let slot = self.leader().expect("there is a leader");
         let machine = self.slots[slot].machine.as_ref().expect("its machine runs");
-        let value = |key: &String| machine.value(key).as_ref().map(text).unwrap_or_default();
+        let value = |key: &String| machine.value(key).as_ref().map_or_default(text);
         let finals: BTreeMap<_, _> =
             self.clients.keys().map(|key| (key.clone(), value(&key))).collect();
         if let Err(violation) = check_appends(&self.clients.history, &finals) {

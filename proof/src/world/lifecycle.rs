@@ -375,7 +375,7 @@ impl World {
     /// Returns how long the program takes for the present call.
     pub fn program_delay(&self, slot: usize) -> Time {
         let script = self.slots[slot].script.as_ref();
-        let busy = script.map(|script| script.busy(self.host_now())).unwrap_or_default();
+        let busy = script.map_or_default(|script| script.busy(self.host_now()));
         Time::try_from(busy.as_micros()).unwrap_or(Time::MAX)
     }
 

@@ -250,7 +250,7 @@ fn through_wire(envelope: Envelope) -> Envelope {
         request;
     let (term, entries) = (envelope.term, entries::encode(&entries));
     let sent = AppendEntries { term, prev, commit_index, read_seq, entries, serves };
-    let bytes = postcard::to_stdvec(&sent).expect("the append can be encoded");
+    let bytes = postcard::to_vec(&sent).expect("the append can be encoded");
     let AppendEntries { term, prev, commit_index, read_seq, entries, serves } =
         postcard::from_bytes(&bytes).expect("the append can be decoded");
     let entries = entries::decode(prev, &entries).expect("the entries can be decoded");

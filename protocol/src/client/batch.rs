@@ -115,7 +115,7 @@ impl<T: Serialize> Sender<T> {
             frame.resize(LENGTH_BYTES, 0);
             for item in items.by_ref().take(MAX_BATCH_ITEMS) {
                 let before = frame.len();
-                postcard::to_io(&item, &mut frame).map_err(io::Error::other)?;
+                postcard::to_extend(&item, &mut frame).map_err(io::Error::other)?;
                 self.item_bytes = frame.len() - before;
                 if frame.len() >= FULL_BATCH_BYTES {
                     break;
@@ -269,7 +269,7 @@ mod tests {
 
     #[tokio::test]
     async fn no_call_of_a_malformed_batch_is_executed() {
-        let call = postcard::to_stdvec(&call()).unwrap();
+        let call = postcard::to_vec(&call()).unwrap();
         for frame in [call.repeat(MAX_BATCH_ITEMS + 1), [&call[..], &[99]].concat()] {
             let (mut client, io) = pair();
             client.write_u32(frame.len().try_into().unwrap()).await.unwrap();

@@ -221,7 +221,7 @@ impl LeaderHint {
 
 /// Returns the end of the message "not the leader".
 fn leader_address(hint: Option<&LeaderHint>) -> String {
-    hint.map(|hint| format!("; the leader is at {}", hint.address)).unwrap_or_default()
+    hint.map_or_default(|hint| format!("; the leader is at {}", hint.address))
 }
 
 /// Why a command has no result.

@@ -265,7 +265,9 @@ pub struct Purged {
 impl Edit {
     /// Returns the body of its event.
     pub fn encode(&self) -> Bytes {
-        postcard::to_extend(self, vec![FIRST_BYTE]).expect("memory can be written").into()
+        let mut bytes = vec![FIRST_BYTE];
+        postcard::to_extend(self, &mut bytes).expect("memory can be written");
+        bytes.into()
     }
 
     /// Returns `None` for any other event.

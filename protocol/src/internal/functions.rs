@@ -323,7 +323,7 @@ impl Functions {
             self.functions.iter().filter(move |it| now_ms.abs_diff(it.troubled_ms) < WARNING_MS);
         let counted = recent.filter_map(|Function { kind, name, failures_in_row, given_up, .. }| {
             let newest = self.failures.iter().find(|it| (it.kind, &it.name) == (*kind, name));
-            let error = newest.map(|it| format!(": {}", it.error)).unwrap_or_default();
+            let error = newest.map_or_default(|it| format!(": {}", it.error));
             if *given_up > 0 {
                 return Some(format!(
                     "effects {name} were given up after their last try, {given_up} since this node has started{error}"

@@ -36,8 +36,7 @@ pub struct Queues {
 impl Queues {
     /// Returns the answer to a review.
     pub fn into_result(self, report: Report) -> CommandResult {
-        let bytes =
-            postcard::to_stdvec(&(report, &self, self.edits)).expect("memory can be written");
+        let bytes = postcard::to_vec(&(report, &self, self.edits)).expect("memory can be written");
         CommandResult::Done(bytes.into())
     }
 

@@ -264,7 +264,7 @@ pub enum Attempt {
 }
 
 fn encode(message: &impl Serialize) -> Bytes {
-    postcard::to_stdvec(message).expect("memory can be written").into()
+    postcard::to_vec(message).expect("memory can be written").into()
 }
 
 #[cfg(test)]

@@ -15,9 +15,11 @@ use super::recent_lines::RecentLines;
 use super::{Common, log_file};
 use crate::compat::Worded;
 
-/// Default log filter. The storage engine logs warnings only. Lines of tarpc are hidden: they name
+/// Default log filter. The storage engine logs warnings only, and not that its cache is small for a machine with many cores,
+/// which is intended. Lines of tarpc are hidden: they name
 /// neither the call nor the peer, and our code logs each error.
-pub(crate) const DEFAULT_FILTER: &str = "info,fjall=warn,lsm_tree=warn,tarpc=off";
+pub(crate) const DEFAULT_FILTER: &str =
+    "info,fjall=warn,lsm_tree=warn,lsm_tree::tree=error,tarpc=off";
 /// Longest filter, in bytes.
 pub(crate) const MAX_FILTER_BYTES: usize = 1024;
 
@@ -190,7 +192,10 @@ mod tests {
     #[test]
     fn filter_changes_only_what_it_names() {
         for (text, expected) in [
-            ("raft::wal=debug", "raft::wal=debug,lsm_tree=warn,tarpc=off,fjall=warn,info"),
+            (
+                "raft::wal=debug",
+                "lsm_tree::tree=error,raft::wal=debug,lsm_tree=warn,tarpc=off,fjall=warn,info",
+            ),
             ("off, raft::wal=debug", "raft::wal=debug,tarpc=off,off"),
             ("trace", "trace"),
             ("debug", "tarpc=off,debug"),

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use futures_util::future::poll_immediate;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use postcard::ser_flavors::Size;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tarpc::server::{BaseChannel, Channel, Serve};
@@ -43,9 +42,10 @@ pub(crate) fn malformed(what: impl Display) -> io::Error {
 }
 
 /// Allocates once: a buffer that grows would copy a large batch twice.
-pub(crate) fn encode(item: &impl Serialize) -> postcard::Result<Bytes> {
-    let bytes = postcard::serialize_with_flavor(item, Size::default())?;
-    postcard::to_io(item, Vec::with_capacity(bytes)).map(Bytes::from)
+pub(crate) fn encode(item: &impl Serialize) -> io::Result<Bytes> {
+    let bytes = postcard::serialized_size(item).map_err(io::Error::other)?;
+    let encoded = postcard::serialize_with_flavor(item, Vec::with_capacity(bytes));
+    encoded.map(Bytes::from).map_err(io::Error::other)
 }
 
 /// Ignores bytes after the message: they are fields of a newer release.
@@ -89,7 +89,7 @@ impl<T: Serialize> Serializer<T> for Codec {
     type Error = io::Error;
 
     fn serialize(self: Pin<&mut Self>, item: &T) -> io::Result<Bytes> {
-        encode(item).map_err(io::Error::other)
+        encode(item)
     }
 }
 
@@ -238,7 +238,7 @@ mod tests {
     fn request_due_in(secs: u64) -> BytesMut {
         let trace = ([0_u8; 16], 0_u64, 1_u8);
         let context = ((secs, 0_u32), trace);
-        let message = postcard::to_stdvec(&(0_u8, context, 1_u64, 7_u8)).unwrap();
+        let message = postcard::to_vec(&(0_u8, context, 1_u64, 7_u8)).unwrap();
         BytesMut::from(&message[..])
     }
 

@@ -115,12 +115,14 @@ struct Encoding<'a> {
 
 impl Flavor for Encoding<'_> {
     type Output = Option<(usize, Bytes)>;
+    type PushError = !;
+    type FinalizeError = !;
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), !> {
         self.try_extend(&[byte])
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), !> {
         if bytes.len() >= SHARED_BYTES
             && self.lent.is_none()
             && let Some(field) =
@@ -135,7 +137,7 @@ impl Flavor for Encoding<'_> {
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<Self::Output> {
+    fn finalize(self) -> Result<Self::Output, !> {
         Ok(self.lent)
     }
 }
@@ -280,7 +282,7 @@ mod tests {
             [([40_000, 9], true), ([40_000, 50_000], false), ([9_000, 9], false)]
         {
             let message = message(sizes);
-            let mut frame = BytesMut::from(&postcard::to_stdvec(&message).unwrap()[..]);
+            let mut frame = BytesMut::from(&postcard::to_vec(&message).unwrap()[..]);
             let place = frame.as_ptr_range();
             // Kept, so that no copy can get its address.
             let _buffer = frame.split_off(frame.len());
@@ -297,7 +299,7 @@ mod tests {
             let (message, mut unsent) = (message(sizes), Unsent::default());
             unsent.push(&message).unwrap();
             assert_eq!(unsent.parts().any(|part| part.as_ptr() == message.0.as_ptr()), is_lent);
-            let usual = postcard::to_stdvec(&message).unwrap();
+            let usual = postcard::to_vec(&message).unwrap();
             let length = u32::try_from(usual.len()).unwrap().to_be_bytes();
             assert!(unsent.parts().flatten().eq(length.iter().chain(&usual)));
             assert!(LENT.take().is_none());

@@ -133,7 +133,7 @@ impl Catalogue {
     /// Removes and returns the files that no moment from `since_ms` on needs, the oldest first.
     pub fn take_unneeded(&mut self, since_ms: u64) -> Vec<Name> {
         let kept = self.backups().rfind(|backup| backup.time_ms <= since_ms).copied();
-        kept.map(|backup| self.take_before(backup)).unwrap_or_default()
+        kept.map_or_default(|backup| self.take_before(backup))
     }
 
     /// Removes and returns the files that no moment from this backup on needs.

@@ -307,7 +307,7 @@ impl Raft {
                 }
                 Self::PreCandidate(_) | Self::Candidate(_) => false,
             },
-            peers: leader.map(Replica::peers).unwrap_or_default(),
+            peers: leader.map_or_default(Replica::peers),
             transferring_to: leader.and_then(Replica::transferring_to),
         }
     }

@@ -369,7 +369,7 @@ mod tests {
                 for length in 0..=5 {
                     let (ours, theirs) = (log(leader), log(&follower[..length]));
                     let (at, rejections) = find_agreement(&ours, &theirs);
-                    assert!(theirs.term_at(at) == ours.term_at(at));
+                    assert_eq!(theirs.term_at(at), ours.term_at(at));
                     assert!(rejections <= 3, "more rejections than terms: {leader:?} {follower:?}");
                 }
             }

@@ -61,7 +61,7 @@ impl ReadQueue {
 
     /// Removes and returns all pending reads.
     pub(super) fn drain(&mut self) -> Vec<ReadId> {
-        let mut reads = self.round.take().map(|round| round.reads).unwrap_or_default();
+        let mut reads = self.round.take().map_or_default(|round| round.reads);
         reads.append(&mut self.waiting);
         reads
     }

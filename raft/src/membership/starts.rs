@@ -170,7 +170,7 @@ impl Starts {
         let twin = rival.filter(|(_, greetings)| *greetings >= GREETINGS_OF_THE_LIVING);
         Testimony {
             start: self.of(peer),
-            acknowledged: seen.map(|seen| seen.acknowledged).unwrap_or_default(),
+            acknowledged: seen.map_or_default(|seen| seen.acknowledged),
             twin: twin.map(|(start, _)| start),
         }
     }

@@ -233,7 +233,7 @@ mod tests {
         assert_eq!(order, [vec![0, 1], vec![2, 3, 4], vec![5], vec![6]]);
         for batch in batches {
             let requests: Vec<_> = batch.into_iter().map(|item| item.request).collect();
-            let frame = postcard::to_stdvec(&requests).unwrap();
+            let frame = postcard::to_vec(&requests).unwrap();
             assert!(frame.len() < MAX_FRAME_BYTES, "{} bytes", frame.len());
         }
     }
@@ -270,6 +270,6 @@ mod tests {
             applied(3, Outcome::Done(Bytes::new())),
         ];
         assert!(outcomes == expected);
-        assert!(postcard::to_stdvec(outcomes.as_slice()).unwrap().len() < MAX_FRAME_BYTES);
+        assert!(postcard::to_vec(outcomes.as_slice()).unwrap().len() < MAX_FRAME_BYTES);
     }
 }

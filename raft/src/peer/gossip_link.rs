@@ -3,7 +3,6 @@
 //! Without the daemon, raft continues with the last view.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -104,7 +103,7 @@ struct Link {
 
 impl Link {
     /// Uses one connection until it ends.
-    async fn run_connection(&self, backoff: &mut Backoff) -> Result<Infallible, LinkError> {
+    async fn run_connection(&self, backoff: &mut Backoff) -> Result<!, LinkError> {
         let client = contract::connect(&self.endpoint, CONNECT_TIMEOUT).await?;
         let mut version = 0;
         let mut registered = None;
@@ -189,7 +188,7 @@ fn cluster_in(view: &View) -> Option<u128> {
 fn member_status(member: &contract::MemberView) -> MemberStatus {
     MemberStatus {
         name: member.name.clone(),
-        id: member.tags.node.map(|node| NodeId(node).to_string()).unwrap_or_default(),
+        id: member.tags.node.map_or_default(|node| NodeId(node).to_string()),
         state: member.state.to_string(),
         configured: "none".to_owned(),
         raft_address: member.tags.raft_address.clone(),

@@ -24,7 +24,7 @@ pub(crate) enum Later {
 impl Later {
     pub(crate) fn into_forward(self) -> Forward {
         let room_bytes = if let Self::Submit(_, it) = &self { it.command.len() + 192 } else { 0 };
-        let query = postcard::to_extend(&self, Vec::with_capacity(room_bytes));
+        let query = postcard::serialize_with_flavor(&self, Vec::with_capacity(room_bytes));
         let query = query.expect("plain values can be encoded").into();
         Forward::Query(Query { query, after_index: 0, forward: false, for_kv: false })
     }

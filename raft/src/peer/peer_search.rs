@@ -11,7 +11,6 @@
 //! connection to each listed node.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -75,7 +74,7 @@ enum Mismatch {
 }
 
 fn in_cluster(cluster: Option<u128>) -> String {
-    cluster.map(|cluster| format!(" in cluster {cluster:032x}")).unwrap_or_default()
+    cluster.map_or_default(|cluster| format!(" in cluster {cluster:032x}"))
 }
 
 /// Answers the questions of other nodes. Shared by all connections.
@@ -90,7 +89,7 @@ impl Introductions {
     /// and is not in the list.
     pub fn new(list: Option<&PeerList>) -> (Self, mpsc::Receiver<String>) {
         let (callers, called) = mpsc::channel(QUEUE);
-        let peers = list.map(|list| Arc::clone(list.peers())).unwrap_or_default();
+        let peers = list.map_or_default(|list| Arc::clone(list.peers()));
         (Self { peers, callers: Some(callers) }, called)
     }
 
@@ -208,7 +207,7 @@ impl Question {
     }
 
     /// Uses one connection until it fails.
-    async fn ask(&self, backoff: &mut Backoff, heard: &mut Instant) -> anyhow::Result<Infallible> {
+    async fn ask(&self, backoff: &mut Backoff, heard: &mut Instant) -> anyhow::Result<!> {
         let endpoint = Endpoint::Tcp(self.address.clone());
         let credentials = self.node.credentials();
         let connected = client::connect(&endpoint, Some(&credentials), 0, CONNECT_TIMEOUT).await;

@@ -5,7 +5,6 @@
 //! else from the configuration. A wrong address is harmless, because the hello checks the node id.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -417,7 +416,7 @@ async fn keep_greeting(
     client: PeerServiceClient,
     address: String,
     mut addresses: watch::Receiver<String>,
-) -> Option<Infallible> {
+) -> Option<!> {
     loop {
         let moved = async {
             sleep(CONNECT_TIMEOUT).await;

@@ -39,7 +39,7 @@ pub fn encode(entries: &[Entry]) -> Bytes {
             Payload::Noop => (NOOP, Cow::default()),
             Payload::Command(command) => (COMMAND, Cow::from(&command[..])),
             Payload::Membership(membership) => {
-                let bytes = postcard::to_stdvec(membership).expect("postcard encodes memberships");
+                let bytes = postcard::to_vec(membership).expect("postcard encodes memberships");
                 (MEMBERSHIP, bytes.into())
             }
         };

@@ -59,7 +59,8 @@ impl FrameBuffer {
         let frame_bytes = u32::try_from(self.payload_bytes).expect("a frame is smaller than 4 GiB");
         let blocks = self.payload_bytes.div_ceil(PAYLOAD_BYTES);
         self.bytes.resize(self.start + blocks * BLOCK_BYTES, 0);
-        for (number, block) in (0..).zip(self.bytes[self.start..].chunks_exact_mut(BLOCK_BYTES)) {
+        let (blocks, _) = self.bytes[self.start..].as_chunks_mut::<BLOCK_BYTES>();
+        for (number, block) in (0..).zip(blocks) {
             seal(block, &BlockHeader { salt, seq, frame_bytes, number }, first + number);
         }
         &self.bytes[self.start..]

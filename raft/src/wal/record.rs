@@ -254,7 +254,7 @@ pub(crate) fn decode_meta(bytes: &[u8]) -> Result<SnapshotMeta, InvalidRecord> {
 }
 
 fn to_postcard<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("this data can always be encoded")
+    postcard::to_vec(value).expect("this data can always be encoded")
 }
 
 fn from_postcard<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Result<T, InvalidRecord> {

@@ -193,7 +193,7 @@ impl Segment {
         let at = place.block + first;
         self.file.read_at(&mut raw, block::offset_of(at)).during("read", &self.path)?;
         let mut payload = Vec::with_capacity(count as usize * block::PAYLOAD_BYTES);
-        for (at, raw) in (at..).zip(raw.chunks_exact(BLOCK_BYTES)) {
+        for (at, raw) in (at..).zip(raw.as_chunks::<BLOCK_BYTES>().0) {
             payload
                 .extend_from_slice(payload_of(raw, &self.check(block::read_header(raw, at), at)?));
         }

@@ -153,7 +153,7 @@ fn missing_segment_is_refused() {
 /// Sector ranges of the frames in a segment, by the sequence number of each block.
 fn frames_of(bytes: &[u8]) -> Vec<std::ops::Range<usize>> {
     let mut frames: Vec<(u64, std::ops::Range<usize>)> = Vec::new();
-    for (at, block) in bytes.chunks_exact(SECTOR_BYTES).enumerate() {
+    for (at, block) in bytes.as_chunks::<SECTOR_BYTES>().0.iter().enumerate() {
         let seq = u64::from_le_bytes(block[8..16].try_into().unwrap());
         match frames.last_mut() {
             Some((last, sectors)) if *last == seq => sectors.end = at + 1,

@@ -166,7 +166,7 @@ fn record_bytes(entry: &Entry) -> u64 {
     let payload = match &entry.payload {
         Payload::Noop => 0,
         Payload::Command(command) => command.len(),
-        Payload::Membership(membership) => postcard::to_stdvec(&**membership).unwrap().len(),
+        Payload::Membership(membership) => postcard::to_vec(&**membership).unwrap().len(),
     };
     21 + payload as u64
 }

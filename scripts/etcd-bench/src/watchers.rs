@@ -1,7 +1,6 @@
 //! One watcher for each key of a load, and the check that they see every write.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -60,7 +59,7 @@ impl Ledger {
 /// The open watchers.
 pub struct Watchers {
     ledger: Arc<Ledger>,
-    streams: JoinSet<Result<Infallible, BenchError>>,
+    streams: JoinSet<Result<!, BenchError>>,
 }
 
 impl Watchers {
@@ -139,11 +138,7 @@ impl Stream {
         Ok(Self { answers, keys })
     }
 
-    async fn follow(
-        mut self,
-        data: Arc<Data>,
-        ledger: Arc<Ledger>,
-    ) -> Result<Infallible, BenchError> {
+    async fn follow(mut self, data: Arc<Data>, ledger: Arc<Ledger>) -> Result<!, BenchError> {
         loop {
             let answer: WatchResponse = self.answers.next().await?;
             if answer.canceled {

@@ -184,8 +184,7 @@ impl Batch<'_> {
     }
 
     fn append(&mut self, key: Bytes, value: &[u8]) -> Result<CommandResult, MachineError> {
-        let (index, present) =
-            self.get(&key)?.map(|found| (found.index, found.value)).unwrap_or_default();
+        let (index, present) = self.get(&key)?.map_or_default(|found| (found.index, found.value));
         let bytes = present.len() + value.len();
         let most = self.semantics.max_value_bytes;
         if bytes > most {

@@ -172,10 +172,7 @@ impl Batch<'_> {
     pub(super) fn newest_page(&self) -> Result<Page, MachineError> {
         let events = match &self.page {
             Some(page) => Bytes::copy_from_slice(page),
-            None => self
-                .get(&own::key(own::NEWEST_PAGE, &[], &[]))?
-                .map(|it| it.value)
-                .unwrap_or_default(),
+            None => self.get(&own::key(own::NEWEST_PAGE, &[], &[]))?.map_or_default(|it| it.value),
         };
         Ok(Page { id: self.newest_id(), events })
     }

@@ -162,7 +162,7 @@ impl Write {
         let (key, value) = match self {
             Self::Put(key, value) | Self::PlainPut(key, value) => (key, value),
             Self::Append(key, value) => {
-                let present = state.get(&key).map(|kv| kv.value.clone()).unwrap_or_default();
+                let present = state.get(&key).map_or_default(|kv| kv.value.clone());
                 (key, [present, value.clone(), value].concat().into())
             }
             Self::Txn(key, version, _) if state.get(&key).map_or(0, |kv| kv.version) < version => {

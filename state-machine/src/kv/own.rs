@@ -157,7 +157,7 @@ pub(super) fn numbers<const N: usize>(kind: u8, key: &[u8]) -> Option<[u64; N]> 
 }
 
 pub(super) fn encode(record: &impl Serialize) -> Bytes {
-    postcard::to_stdvec(record).expect("memory can be written").into()
+    postcard::to_vec(record).expect("memory can be written").into()
 }
 
 pub(super) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, MachineError> {

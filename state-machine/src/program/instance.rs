@@ -142,7 +142,7 @@ impl<L: Launcher> Instance<L> {
     }
 
     pub(crate) fn surroundings(&self) -> Surroundings {
-        self.running.as_ref().map(|running| running.surroundings.clone()).unwrap_or_default()
+        self.running.as_ref().map_or_default(|running| running.surroundings.clone())
     }
 
     /// Returns the node for which the program runs.

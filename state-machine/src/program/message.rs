@@ -187,7 +187,7 @@ impl<'a> Request<'a> {
         match encoding {
             Encoding::Lines => Message { head: self.finish_line(json), body: Bytes::new() },
             Encoding::Frames => {
-                let body = self.bytes().map(|(_, bytes)| bytes.clone()).unwrap_or_default();
+                let body = self.bytes().map_or_default(|(_, bytes)| bytes.clone());
                 Message { head: frame::head(&json, body.len()), body }
             }
         }

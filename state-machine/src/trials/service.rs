@@ -4,7 +4,6 @@
 //! A trial is a second copy of the program, in `trialN` in the directory of the node. It never sees
 //! the data of the running one.
 
-use std::convert::Infallible;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -117,7 +116,7 @@ impl Keeper {
     }
 
     /// Call it once this process has locked its directory. Ends only with an error.
-    pub(crate) async fn run(self: Arc<Self>) -> io::Result<Infallible> {
+    pub(crate) async fn run(self: Arc<Self>) -> io::Result<!> {
         if self.lacks_files() {
             // The program may name its package. Without the socket, the node keeps no versions.
             let has_files =
@@ -148,7 +147,7 @@ impl Keeper {
         }
     }
 
-    async fn offer_changes(&self) -> Infallible {
+    async fn offer_changes(&self) -> ! {
         let (mut situation, mut failures) = (self.choice.situation.subscribe(), 0);
         // The program may have started already.
         situation.mark_changed();

@@ -254,9 +254,9 @@ impl VersionStore {
         let kept = version.and_then(|version| self.manifest(version));
         let named = kept.as_ref().and_then(|kept| self.originals(kept));
         let named = named.map_or_else(|| self.named(), |(named, _)| named);
-        let strays = kept.as_ref().map(|kept| strays(kept, &named)).unwrap_or_default();
+        let strays = kept.as_ref().map_or_default(|kept| strays(kept, &named));
         let listed = named.listed_files(kept.as_ref().and_then(|it| it.migrations.as_ref()));
-        let mut places = kept.map(|kept| kept.files).unwrap_or_default();
+        let mut places = kept.map_or_default(|kept| kept.files);
         // A new migration can have a new folder.
         places.extend(
             listed.into_iter().filter(|(_, path)| {

@@ -158,7 +158,7 @@ impl Tries {
             self.counts.entry(at).or_default(),
             shared.as_ref().map(|it| Arc::new(it.stop_of(at))),
         );
-        count.stop = stop.as_ref().map(Arc::downgrade).unwrap_or_default();
+        count.stop = stop.as_ref().map_or_default(Arc::downgrade);
         if count.unusable.0 != version {
             count.has_happened |= count.unusable.1.get().is_some();
             count.unusable = (version, Arc::default());

@@ -141,7 +141,7 @@ fn failure_text(Told { name, failure, decisions }: &Told) -> Option<String> {
     let (failure, decisions) = (failure.as_ref()?, decisions.as_deref().unwrap_or_default());
     let failing = decisions.rsplit(|it| it.what == What::Ready).next().unwrap_or_default();
     let began = failing.iter().find(|it| matches!(it.what, What::NotReady { .. }));
-    let since = began.map(|it| format!(" since {}", utc(it.at_ms))).unwrap_or_default();
+    let since = began.map_or_default(|it| format!(" since {}", utc(it.at_ms)));
     let newest = &failing[failing.len().saturating_sub(EVIDENCE_LINES)..];
     let evidence: Vec<_> = newest.iter().map(|decision| (&**name, decision)).collect();
     let head = text(format!("{name} is not ready{since}: {failure}").as_bytes());

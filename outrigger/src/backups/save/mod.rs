@@ -29,7 +29,7 @@ pub(crate) use self::output::{Output, is_standard_output};
 pub(crate) use self::source::{Source, SourceArgs, newest_snapshot_in};
 use crate::backups::scratch::NO_PROGRAM;
 use crate::os::error::usage;
-use crate::os::output::{eprint_line, print_line};
+use crate::os::output::{eprint_line, succeed_with};
 use crate::os::shell::invoked_as;
 
 /// Arguments of `outrigger save`.
@@ -139,7 +139,7 @@ pub(crate) fn run(mut save: Save) -> Result<ExitCode> {
     let save = &save;
     if let Some(name) = &save.forget {
         save.source.find()?.forget(name)?;
-        return print_line("The nodes have forgotten this schedule.");
+        return succeed_with("The nodes have forgotten this schedule.");
     }
     match save.every {
         Some(every) => interruption::reported(save, || schedule::run(save, every)),
@@ -164,7 +164,7 @@ fn run_once(save: &Save) -> Result<ExitCode> {
         (None, program) => format!(" -- {}", program.join(" ")),
     };
     let start = if source.is_whole_cluster() { "dev" } else { "node NEW_DIR" };
-    print_line(&format!(
+    succeed_with(&format!(
         "Saved the state up to entry {index} in {file} ({bytes} bytes).{tried}\nTo begin a new cluster \
          with it: {outrigger} {start} --load {file}{program}"
     ))

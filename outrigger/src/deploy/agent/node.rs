@@ -139,7 +139,7 @@ pub(super) fn await_ready() -> Result<()> {
         if std::mem::replace(&mut progress, now) != now && now.flatten().is_some() || is_loading {
             moved = Instant::now();
         }
-        let machine = node.map(|it| it.status.state_machine).unwrap_or_default();
+        let machine = node.map_or_default(|it| it.status.state_machine);
         if [Fault::CannotStart, Fault::Exited]
             .iter()
             .any(|it| it.is_in(&machine) || it.is_in(&obstacle))

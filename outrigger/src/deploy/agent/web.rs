@@ -134,7 +134,7 @@ pub(super) fn await_release(release: Option<&str>) -> Option<String> {
         let release = release.map(str::to_owned).or_else(|| look()?.kept).or_else(needed_release);
         let wanted = release.as_deref().and_then(Wanted::of)?.sum();
         let state = look().filter(|state| state.sum.as_ref() == Some(&wanted));
-        let condition = state.map(|state| state.condition).unwrap_or_default();
+        let condition = state.map_or_default(|state| state.condition);
         if condition.works() {
             return None;
         }

@@ -1,6 +1,5 @@
 //! What `outrigger dev` does when the files of the program change: before its start, or later.
 
-use std::convert::Infallible;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,9 +21,9 @@ use crate::upgrade::upgrade_saved;
 const FILE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Upgrades the cluster each time a file of the program is saved.
-pub(super) async fn upgrade_when_saved(mut found: RunningSupervisor) -> Infallible {
+pub(super) async fn upgrade_when_saved(mut found: RunningSupervisor) -> ! {
     if !found.description.nodes.iter().any(NodeDescription::has_program) {
-        return std::future::pending().await;
+        std::future::pending::<()>().await;
     }
     loop {
         sleep(FILE_INTERVAL).await;
@@ -41,7 +40,7 @@ pub(super) async fn upgrade_when_saved(mut found: RunningSupervisor) -> Infallib
 
 /// Waits while a generator writes a migration, because a migration that has run in part cannot be completed.
 async fn wait_for_writers(cluster: &Description) {
-    let program = cluster.nodes.first().map(|it| with_paths(&it.program)).unwrap_or_default();
+    let program = cluster.nodes.first().map_or_default(|it| with_paths(&it.program));
     let files = program.iter().skip(1).map(Path::new).filter(|it| it.is_file());
     let directories = files.filter_map(Path::parent).chain([Path::new(".")]);
     let directories: Vec<_> = directories.filter_map(|it| it.canonicalize().ok()).collect();

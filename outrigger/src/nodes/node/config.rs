@@ -118,7 +118,7 @@ impl Config {
     /// Names the values of the file that have no effect.
     pub(super) fn warnings(&self) -> Vec<String> {
         let rows: Vec<_> = self.rows.iter().map(|(_, row)| row.clone()).collect();
-        self.file.as_ref().map(|file| file.unused(&rows)).unwrap_or_default()
+        self.file.as_ref().map_or_default(|file| file.unused(&rows))
     }
 
     /// Returns a file for `--config`. A value that follows from others is a comment. So it still

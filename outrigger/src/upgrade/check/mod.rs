@@ -25,7 +25,7 @@ use protocol::compat::UnsupportedType;
 use protocol::text_file;
 use state_machine::machine::Machine as _;
 
-use crate::os::output::print_line;
+use crate::os::output::{print_line, succeed_with};
 use crate::os::shell::invoked_as;
 use crate::supervisor::Programs;
 use trial::{Answer, PAUSES_MIN, Subject, Trial, at_once, shown};
@@ -139,7 +139,7 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode> {
     } else {
         ", and have the same state"
     };
-    print_line(&format!(
+    succeed_with(&format!(
         "All copies gave the same answers{states}. They refused {refused} of {commands} commands."
     ))
 }
@@ -151,7 +151,7 @@ fn is_from_helper(answer: &Answer) -> bool {
 }
 
 /// Saves the commands that show a difference, and says how to use them.
-fn write_commands(check: &Check, commands: &[Bytes]) -> Result<ExitCode> {
+fn write_commands(check: &Check, commands: &[Bytes]) -> Result<()> {
     let (file, count) = (check.write.display(), commands.len());
     fs::write(&check.write, [commands.join(&b'\n'), vec![b'\n']].concat())
         .map_err(|error| anyhow!("cannot write {file} (--write): {error}"))?;

@@ -23,7 +23,7 @@ use state_machine::tables::describe_writes;
 
 use super::trial::{Subject, Trial, log_of, shown};
 use super::{Check, EFFECTS, Step, TIMERS, step_at, write_commands};
-use crate::os::output::{as_warnings, print, print_line};
+use crate::os::output::{as_warnings, print, print_line, succeed_with};
 
 const REVERSED: &str = "the writes do the same if rows without ORDER BY come in reverse";
 /// The copies are compared after each entry for this long in all. Then comparing may take half of the time.
@@ -96,7 +96,7 @@ pub(super) fn run(
     if leader.agenda().is_some_and(|agenda| agenda.effects > 0) {
         print_line(EFFECTS)?;
     }
-    print_line(&format!(
+    succeed_with(&format!(
         "Both copies have the same tables. The program refused {} of {} commands.",
         refusals.len(),
         commands.len()

@@ -65,7 +65,7 @@ impl Containers {
     }
 
     fn report_given_up(&mut self, node: usize) {
-        let fault = self.record.fault.as_ref().map(ToString::to_string).unwrap_or_default();
+        let fault = self.record.fault.as_ref().map_or_default(ToString::to_string);
         let name = name_of(&self.nodes[node]);
         self.record.errors.push(format!("{name}: some processes did not restart after {fault}"));
     }

@@ -2,7 +2,6 @@
 //!
 //! It never repeats a request: etcd's API has no way to apply a retry only once.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
@@ -34,7 +33,7 @@ const WRONG_REQUEST: [u16; 6] = [400, 401, 403, 404, 405, 501];
 const NO_LEASE: &str = "etcdserver: requested lease not found";
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
-pub(super) type Body = UnsyncBoxBody<Bytes, Infallible>;
+pub(super) type Body = UnsyncBoxBody<Bytes, !>;
 
 /// How a request has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]

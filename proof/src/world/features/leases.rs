@@ -135,7 +135,7 @@ impl Leases {
 
     /// Returns the number of keys that end with the lease.
     fn end(&mut self, index: u64, id: i64) -> usize {
-        let keys = self.live.remove(&id).map(|lease| lease.keys).unwrap_or_default();
+        let keys = self.live.remove(&id).map_or_default(|lease| lease.keys);
         for key in &keys {
             self.keys.get_mut(key).expect("the key was set").1 = Some(index);
         }

@@ -153,7 +153,7 @@ impl World {
             }
             return;
         }
-        let past = self.slots[slot].machine.as_ref().map(|it| it.state().past).unwrap_or_default();
+        let past = self.slots[slot].machine.as_ref().map_or_default(|it| it.state().past);
         self.invariants.states.check(slot, place, past);
         self.check_leased_keys(slot, place.0);
     }

@@ -133,7 +133,7 @@ impl Script {
 
     /// Returns the effects of a program with tables that have begun since the last call.
     pub fn take_mails(&self) -> Vec<Effect> {
-        self.state().mails.as_mut().map(std::mem::take).unwrap_or_default()
+        self.state().mails.as_mut().map_or_default(std::mem::take)
     }
 
     /// Returns the calls of runs with luck since the last time.

@@ -1,7 +1,6 @@
 //! Connections to the etcd port. Their first bytes say whether they have TLS, and whether they have
 //! HTTP/1 or HTTP/2.
 
-use std::convert::Infallible;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -101,7 +100,7 @@ impl Port {
         close_if_unread(&io, WRITE_TIMEOUT_MS);
         let role = self.shared.role_without_credentials(&io);
         let address = io.tcp().and_then(|stream| stream.peer_addr().ok());
-        let address = address.map(|address| address.to_string()).unwrap_or_default();
+        let address = address.map_or_default(|address| address.to_string());
         let mut stopping = self.stopping.clone();
         let accepting = async {
             let (mut io, presented) =
@@ -149,7 +148,7 @@ impl Port {
                 return Ok(cork.drive(http2::serve(io, handler, stop, PING_INTERVAL)).await??);
             }
             let service = service_fn(|request: Request<Incoming>| {
-                handler(request.map(axum::body::Body::new)).map(Ok::<_, Infallible>)
+                handler(request.map(axum::body::Body::new)).map(Ok::<_, !>)
             });
             let io = TokioIo::new(join(reader, writer));
             let mut connection = pin!(self.http1.serve_connection(io, service));

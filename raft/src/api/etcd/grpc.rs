@@ -1,7 +1,6 @@
 //! gRPC. tonic writes the errors, and serves the streams. Messages pass it as bytes, so that its code
 //! is compiled once for all calls. A call with one message needs none of its buffers.
 
-use std::convert::Infallible;
 use std::future::{Ready, poll_fn, ready};
 use std::mem::{replace, take};
 use std::pin::Pin;
@@ -107,12 +106,12 @@ struct Answer {
 
 impl HttpBody for Answer {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = !;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, !>>> {
         let Self { first, rest, has_ended } = &mut *self;
         let next = match (first.take(), rest) {
             (None, Some(rest)) if !*has_ended => std::task::ready!(rest.poll_next_unpin(context)),
@@ -194,7 +193,7 @@ mod tests {
     use super::*;
 
     fn read(frames: &[&'static [u8]]) -> Result<Bytes, Code> {
-        let frames: Vec<_> = frames.iter().map(|frame| Ok::<_, Infallible>(*frame)).collect();
+        let frames: Vec<_> = frames.iter().map(|frame| Ok::<_, !>(*frame)).collect();
         let reading = read_message(Body::from_stream(stream::iter(frames)), 4);
         reading.now_or_never().unwrap().map_err(|status| status.code())
     }

@@ -163,7 +163,6 @@ impl HttpBody for Received {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
     use std::future::{pending, ready};
     use std::sync::Arc;
 
@@ -268,7 +267,7 @@ mod tests {
             let counter = Arc::clone(&counter);
             let pieces = stream::repeat_with(move || {
                 assert!(counter.fetch_add(1000, Ordering::Relaxed) < 100 << 20);
-                Ok::<_, Infallible>(vec![0; 1000])
+                Ok::<_, !>(vec![0; 1000])
             });
             ready(Response::new(Body::from_stream(pieces))).boxed()
         };
@@ -291,7 +290,7 @@ mod tests {
                 started.try_send(dropped).unwrap();
                 let never = async move {
                     let _alive = alive;
-                    pending::<Result<Bytes, Infallible>>().await
+                    pending::<Result<Bytes, !>>().await
                 };
                 if has_begun {
                     ready(Response::new(Body::from_stream(never.into_stream()))).boxed()

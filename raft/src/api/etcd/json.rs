@@ -1,7 +1,6 @@
 //! JSON over HTTP, as etcd's gateway serves it. In a stream, the requests follow each other in the
 //! body, and each answer is a line.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::body::{Body, BodyDataStream, to_bytes};
@@ -63,7 +62,7 @@ pub(super) async fn serve(
     // Clients look at the status of HTTP, so it waits for the first answer.
     let first = answers.next().await;
     let status = if let Some(Err(status)) = &first { http_status(status.code()) } else { 200 };
-    let lines = stream::iter(first).chain(answers).map(|answer| Ok::<_, Infallible>(line(answer)));
+    let lines = stream::iter(first).chain(answers).map(|answer| Ok::<_, !>(line(answer)));
     Ok(response(status, Body::from_stream(lines)))
 }
 

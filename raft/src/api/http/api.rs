@@ -1,6 +1,5 @@
 //! Translates HTTP requests of clients into RPC requests, and their results back.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,9 +38,9 @@ pub(super) struct Api {
 
 /// A handler of data takes it in this way, so that it acts for the client of the request.
 impl FromRequestParts<Self> for Api {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(head: &mut Parts, api: &Self) -> Result<Self, Infallible> {
+    async fn from_request_parts(head: &mut Parts, api: &Self) -> Result<Self, !> {
         let identity = head.extensions.remove::<Arc<Identity>>();
         let live = Arc::clone(&api.live);
         Ok(Self { server: api.server.clone().with_identity(identity), live, ..*api })

@@ -1,6 +1,5 @@
 //! HTTP connections, with limits on time and size. At shutdown, requests in progress are finished.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -181,7 +180,7 @@ async fn serve(
         {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        Ok::<_, Infallible>(response)
+        Ok::<_, !>(response)
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())

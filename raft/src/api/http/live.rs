@@ -1,6 +1,5 @@
 //! A [live query](crate::api::live) as server-sent events.
 
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use axum::Extension;
@@ -46,7 +45,7 @@ pub(super) async fn stream(
     let server = api.server.clone();
     let events = stream::iter([event(&first)]).chain(stream::unfold(watcher, next_event));
     let events = events.take_until(async move { server.until_barred().await });
-    let body = Body::from_stream(events.flat_map(stream::iter).map(Ok::<_, Infallible>));
+    let body = Body::from_stream(events.flat_map(stream::iter).map(Ok::<_, !>));
     Ok((STREAM_HEADERS, Extension(Watches), body).into_response())
 }
 

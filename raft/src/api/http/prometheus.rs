@@ -139,7 +139,7 @@ impl Scrape {
             ("name", self.name.clone()),
             ("version", protocol::release::NUMBER.to_owned()),
             ("commit", protocol::release::commit().unwrap_or_default().to_owned()),
-            ("cluster", self.cluster.map(|id| format!("{id:032x}")).unwrap_or_default()),
+            ("cluster", self.cluster.map_or_default(|id| format!("{id:032x}"))),
         ];
         let running = self.readiness.condition.program.running;
         page.labelled("outrigger_node_info", "Identity of this node", [(labels, 1_u64)])?;

@@ -1,6 +1,5 @@
 //! `GET /v1/watch`: committed commands, or the changes of keys, as server-sent events.
 
-use std::convert::Infallible;
 use std::future::ready;
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
@@ -90,7 +89,7 @@ pub(super) async fn watch(api: Api, head: Parts) -> Result<Response, Problem> {
     let held = move |events: String| {
         Backlog::hold_in_total(&api.shared().metrics.backlog_bytes, events.into())
     };
-    let events = events.scan((), move |(), events| ready(held(events).map(Ok::<_, Infallible>)));
+    let events = events.scan((), move |(), events| ready(held(events).map(Ok::<_, !>)));
     Ok((STREAM_HEADERS, Body::from_stream(events)).into_response())
 }
 

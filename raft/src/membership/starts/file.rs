@@ -54,8 +54,8 @@ pub(crate) async fn keep(node: Arc<Node>, mut remembered: watch::Receiver<Rememb
 }
 
 fn encode(remembered: &Remembered) -> Vec<u8> {
-    let mut bytes =
-        postcard::to_extend(remembered, MAGIC.to_vec()).expect("numbers can be encoded");
+    let mut bytes = MAGIC.to_vec();
+    postcard::to_extend(remembered, &mut bytes).expect("numbers can be encoded");
     bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
     bytes
 }

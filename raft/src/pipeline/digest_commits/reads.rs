@@ -251,7 +251,7 @@ impl Reads {
 
     /// Tells the callers of a call that they can try again.
     pub(super) fn fail_call(&mut self, call: u64, reason: &str) {
-        for id in self.unanswered.remove(&ReadId(call)).map(|sent| sent.reads).unwrap_or_default() {
+        for id in self.unanswered.remove(&ReadId(call)).map_or_default(|sent| sent.reads) {
             self.end(id, Err(unavailable(reason)));
         }
     }

@@ -70,7 +70,7 @@ impl DigestEntries {
             }
             ExtraEvent::Brakes(reply) => {
                 let sessions = &self.commits.sessions;
-                let brakes = sessions.resolution().map(|it| it.brakes.clone()).unwrap_or_default();
+                let brakes = sessions.resolution().map_or_default(|it| it.brakes.clone());
                 drop(reply.send((brakes, sessions.switches().newest().map(|it| it.version))));
             }
             ExtraEvent::Lineage(reply) => {

@@ -10,7 +10,6 @@ mod ping;
 mod restore;
 pub mod versions;
 
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::pin::pin;
 use std::sync::Arc;
@@ -202,7 +201,7 @@ impl Link {
     }
 
     /// Uses one connection until it ends.
-    async fn run_connection(&mut self, attachment: u64) -> Result<Infallible, Down> {
+    async fn run_connection(&mut self, attachment: u64) -> Result<!, Down> {
         let mut may_keep_tables = false;
         // The other calls are for an earlier connection.
         while let Ok(call) = self.calls.try_recv() {
@@ -303,7 +302,7 @@ impl Link {
         &mut self,
         attachment: u64,
         connection: Connection<StateMachineServiceClient>,
-    ) -> Result<Infallible, Down> {
+    ) -> Result<!, Down> {
         let Connection { client, mut closed, .. } = connection;
         let mut batches = FuturesOrdered::new();
         let mut others = FuturesUnordered::new();
@@ -511,7 +510,7 @@ async fn complete(
 async fn report_pings(
     client: StateMachineServiceClient,
     events: mpsc::Sender<LinkEvent>,
-) -> Result<Infallible, Down> {
+) -> Result<!, Down> {
     loop {
         match ping::next_ping(&client).await {
             Ok(false) => return Err(Down::Ended),

@@ -1,6 +1,5 @@
 //! Sends an [order](protocol::internal::orders) to the tables, and fetches its answer. Each can be longer than a frame.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,7 +25,7 @@ pub(super) async fn report_attempts(
     client: StateMachineServiceClient,
     can: Capabilities,
     events: mpsc::Sender<LinkEvent>,
-) -> Result<Infallible, Down> {
+) -> Result<!, Down> {
     if !can.has_tables {
         return std::future::pending().await;
     }

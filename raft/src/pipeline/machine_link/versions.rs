@@ -1,7 +1,6 @@
 //! The tasks around [versions] of a program. They tell `state-machine`
 //! which version must run, take this node past a switch, and try the version of changed files.
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,7 +84,7 @@ pub(crate) struct VersionLink {
 }
 
 impl VersionLink {
-    pub(crate) async fn run(self) -> Infallible {
+    pub(crate) async fn run(self) -> ! {
         let socket = match &self.machine {
             Endpoint::Unix(path) => versions::socket_beside(path),
             Endpoint::Tcp(_) => PathBuf::new(),
@@ -122,7 +121,7 @@ impl VersionLink {
         }
     }
 
-    async fn follow(&self, socket: &Path) -> Infallible {
+    async fn follow(&self, socket: &Path) -> ! {
         loop {
             if let Ok(connection) = versions::connect(socket, CONNECT_TIMEOUT).await {
                 let needed = || self.status.borrow().versions.needed;
@@ -157,7 +156,7 @@ impl VersionLink {
         Ok(taken.map_err(TrialError::Unsaved)?.meta)
     }
 
-    async fn pass_switches(&self) -> Infallible {
+    async fn pass_switches(&self) -> ! {
         let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
         loop {
             self.until(|now| now.versions.needed.is_some()).await;
@@ -179,7 +178,7 @@ impl VersionLink {
         (offer.version != current && !offer.recompute).then_some((offer, current))
     }
 
-    async fn try_offers(&self, socket: &Path) -> Infallible {
+    async fn try_offers(&self, socket: &Path) -> ! {
         loop {
             let subject = self.subject(&self.status.borrow());
             let trying = async {

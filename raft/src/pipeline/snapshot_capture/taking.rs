@@ -196,7 +196,7 @@ impl Snapshotter {
             let bytes = relabel.as_mut().map(|it| it.push(&chunk.bytes).into());
             file = push(file, bytes.unwrap_or(chunk.bytes)).await?;
             if chunk.last {
-                file = push(file, relabel.map(Relabel::finish).unwrap_or_default().into()).await?;
+                file = push(file, relabel.map_or_default(Relabel::finish).into()).await?;
                 return Ok(spawn_blocking(move || file.finish()).await??);
             }
             if !*is_urgent.borrow() {

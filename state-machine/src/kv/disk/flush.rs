@@ -1,7 +1,6 @@
 //! Writes collected changes to the store on another thread, so that commands need not wait for the
 //! disk.
 
-use std::convert::Infallible;
 use std::panic::resume_unwind;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
@@ -27,7 +26,7 @@ pub(super) struct Flush {
     pub(super) is_synced: bool,
     store: Store,
     /// The channel closes when the thread ends. The mutex only keeps the engine `Sync`.
-    thread: Option<(JoinHandle<Written>, Mutex<Receiver<Infallible>>)>,
+    thread: Option<(JoinHandle<Written>, Mutex<Receiver<!>>)>,
     /// The outcome, if no thread could be started.
     written: Option<Written>,
 }

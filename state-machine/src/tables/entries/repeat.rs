@@ -166,7 +166,7 @@ impl Tables {
                     }
                     changes.add(&writes);
                 }
-                (changes, own.map(|it| it.refused).unwrap_or_default())
+                (changes, own.map_or_default(|it| it.refused))
             }
         };
         let (sql, mut agenda) = (&self.sql, self.agenda.clone());

@@ -210,11 +210,11 @@ fn check_links(sql: &Sql, table: &Shape) -> Result<(), Failure> {
         let broken = db.query_row(check, [&table.name], |row| <(Option<i64>, i64)>::try_from(row));
         let Some((rowid, id)) = broken.optional()? else { return Ok(None) };
         let link = table.links(db)?.into_iter().find(|it| it.id == id);
-        let (parent, from) = link.map(|it| (it.parent, it.from)).unwrap_or_default();
+        let (parent, from) = link.map_or_default(|it| (it.parent, it.from));
         let values: Vec<_> = from.iter().map(|it| format!("quote({})", quoted(it))).collect();
         let select = format!("SELECT {} FROM {} WHERE {ROWID} = ?", values.join(" || ', ' || "), quoted(&table.name));
         let value = rowid.map(|it| db.query_one(&select, [it], |row| row.get::<_, String>(0))).transpose()?;
-        let value = value.map(|it| format!(" = {it}")).unwrap_or_default();
+        let value = value.map_or_default(|it| format!(" = {it}"));
         Ok(Some(format!(
             "a row of {} has {}{value}, but {parent} has no such row. Correct the row, or import the missing one in the same command",
             table.name,

@@ -175,8 +175,7 @@ impl Staged {
                 .iter()
                 .find(|it| it.name.eq_ignore_ascii_case(name))
                 .map(|it| &*it.declared);
-            let declared =
-                declared.filter(|it| !["", "ANY"].contains(it)).map(quoted).unwrap_or_default();
+            let declared = declared.filter(|it| !["", "ANY"].contains(it)).map_or_default(quoted);
             Ok(format!("c{place} {declared} COLLATE {}", shape.collation(&sql.db, name)?))
         };
         let key = joined(self.key.iter().map(|it| format!("c{it} COLLATE BINARY")), ", ");

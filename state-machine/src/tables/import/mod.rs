@@ -132,7 +132,7 @@ fn begin(sql: &Sql, id: i64, plan: &Plan, time_ms: i64) -> Result<(), Failure> {
         Some(_) => merging::begin(sql, &plan.parts)?,
         None => filling::begin(sql, &plan.parts)?,
     }
-    let plan = postcard::to_stdvec(plan).expect("memory can be written");
+    let plan = postcard::to_vec(plan).expect("memory can be written");
     let insert = "INSERT INTO outrigger_imports VALUES (?, 1, ?, ?, NULL)";
     sql.guarded(Mode::Node, |db| db.execute(insert, params![id, time_ms, plan]))?;
     sql.note_schema().of_node()

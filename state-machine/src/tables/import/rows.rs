@@ -19,7 +19,7 @@ enum Cell<'a> {
 }
 
 pub(crate) fn begin_row(rows: &mut Vec<u8>, place: u64) {
-    postcard::to_io(&place, rows).expect("memory can be written");
+    postcard::to_extend(&place, rows).expect("memory can be written");
 }
 
 pub(crate) fn add_value(rows: &mut Vec<u8>, value: ValueRef<'_>) {
@@ -30,7 +30,7 @@ pub(crate) fn add_value(rows: &mut Vec<u8>, value: ValueRef<'_>) {
         ValueRef::Text(it) => Cell::Text(it),
         ValueRef::Blob(it) => Cell::Blob(it),
     };
-    postcard::to_io(&cell, rows).expect("memory can be written");
+    postcard::to_extend(&cell, rows).expect("memory can be written");
 }
 
 fn take<'a, T: Deserialize<'a>>(rows: &mut &'a [u8]) -> Option<T> {

@@ -164,7 +164,7 @@ impl Shape {
             links.push(link);
         }
         for link in links.iter_mut().filter(|it| it.to.is_empty()) {
-            link.to = Self::of(db, &link.parent)?.map(|it| it.key).unwrap_or_default();
+            link.to = Self::of(db, &link.parent)?.map_or_default(|it| it.key);
         }
         Ok(links)
     }

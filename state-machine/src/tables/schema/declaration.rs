@@ -179,7 +179,7 @@ impl Declaration {
 
     /// Returns what is beside the migrations now, and only looks like one.
     pub(super) fn strays(&self) -> Vec<Stray> {
-        self.directory.as_deref().map(Stray::all_in).unwrap_or_default()
+        self.directory.as_deref().map_or_default(Stray::all_in)
     }
 
     /// Returns the files in or below a directory that decide which migrations it has, in any order.

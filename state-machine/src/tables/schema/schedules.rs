@@ -151,7 +151,7 @@ pub(crate) fn plans(sql: &Sql, all: &Schedules, time_ms: u64) -> Result<Vec<Plan
         let (schedule, has, mut plan) = (all.get(name), planned.get(name), Plan::default());
         (has != schedule.map(|it| &it.rule)).then_some(())?;
         (plan.name, plan.at_ms) = (name.clone(), schedule.and_then(|it| it.next(time_ms)));
-        plan.rule = schedule.map(|it| it.rule.clone()).unwrap_or_default();
+        plan.rule = schedule.map_or_default(|it| it.rule.clone());
         (has.is_some() || plan.at_ms.is_some()).then_some(plan)
     };
     Ok(names.filter_map(plan).collect())

@@ -60,7 +60,7 @@ fn fixed_expressions(sql: &str, is_index: bool) -> Vec<String> {
         let generated = opens.filter(|at| all[at - 1].is(&["AS"]));
         return generated.flat_map(|at| bracketed(&all[at..]).0).filter_map(dated).collect();
     }
-    let (keys, rest) = opens.next().map(|at| bracketed(&all[at..])).unwrap_or_default();
+    let (keys, rest) = opens.next().map_or_default(|at| bracketed(&all[at..]));
     let keys = keys.into_iter().filter_map(dated);
     let Some((_, condition)) = rest.split_first().filter(|it| it.0.is(&["WHERE"])) else {
         return keys.collect();

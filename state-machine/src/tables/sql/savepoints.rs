@@ -59,7 +59,7 @@ impl Sql {
                 )));
             }
             order("SAVEPOINT program")?;
-            open.push((name.to_owned(), journal.as_ref().map(Journal::place).unwrap_or_default()));
+            open.push((name.to_owned(), journal.as_ref().map_or_default(Journal::place)));
             return Ok(true);
         }
         let Some(place) = open.iter().rposition(|it| it.0.eq_ignore_ascii_case(name)) else {

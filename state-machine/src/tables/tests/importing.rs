@@ -72,8 +72,7 @@ impl Pair {
             "[]"
         );
         assert_eq!(self.rows("PRAGMA integrity_check"), r#"[["ok"]]"#);
-        let [tried, done] =
-            [tried, done].map(|it| it.err().map(|it| it.to_string()).unwrap_or_default());
+        let [tried, done] = [tried, done].map(|it| it.err().map_or_default(|it| it.to_string()));
         assert_eq!(tried, done);
         done
     }

@@ -467,7 +467,7 @@ const LOCAL: &str = "CREATE VIRTUAL TABLE local USING fts5(body, locale = 1); IN
 
 fn denial_of(migration: &str) -> String {
     let served = Node::new().tables.serve(declaration(&[SCHEMA, migration]));
-    served.err().map(|it| it.to_string()).unwrap_or_default()
+    served.err().map_or_default(|it| it.to_string())
 }
 
 /// Found from outside: copies stored different values.

@@ -1,6 +1,5 @@
 //! Decides when an archive gets a backup, when a failed restore test is repeated, and when old files may go.
 
-use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -26,7 +25,7 @@ const RETRY: Duration = Duration::from_secs(10);
 const LONGEST_RETRY: Duration = Duration::from_mins(5);
 
 /// Returns only if the archive cannot get its first backup.
-pub(super) fn make_backups(archiver: &Archiver) -> Result<Infallible> {
+pub(super) fn make_backups(archiver: &Archiver) -> Result<!> {
     let mut backups = BackupLoop::new(archiver);
     if archiver.save.of_node {
         // It holds for this thread and its children. Without it, they only take a larger share.

@@ -1,6 +1,5 @@
 //! Follows the log of the leader, and stores its entries.
 
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
@@ -42,7 +41,7 @@ pub(super) fn connect(save: &Save, from: u64) -> Result<(Link, Collected)> {
 }
 
 impl Archiver {
-    pub(super) fn follow(&self, mut collected: Collected) -> Result<Infallible> {
+    pub(super) fn follow(&self, mut collected: Collected) -> Result<!> {
         let (mut link, mut written, mut missing) = (None::<Link>, None::<Instant>, Vec::new());
         loop {
             let from = collected.next;

@@ -14,7 +14,6 @@ mod retention;
 mod target;
 mod watch;
 
-use std::convert::Infallible;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread;
@@ -50,7 +49,7 @@ const NEW_CLUSTER_PATIENCE: Duration = Duration::from_secs(10);
 /// The directory is listed again after this many times the duration of the last listing.
 const LISTING_SHARE: u32 = 200;
 
-type Work = Box<dyn FnOnce(&Archiver) -> Result<Infallible> + Send>;
+type Work = Box<dyn FnOnce(&Archiver) -> Result<!> + Send>;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -131,7 +130,7 @@ fn tell_failure(save: &Save, error: &anyhow::Error) -> bool {
     source.note_archive(save.schedule(), None).is_some()
 }
 
-fn keep(save: &Arc<Save>) -> Result<Infallible> {
+fn keep(save: &Arc<Save>) -> Result<!> {
     if save.pipe.as_ref().is_some_and(|line| !line.contains("BACKUP_NAME")) {
         eprint_line(
             "warning: the command must keep each file under the name in $BACKUP_NAME. Write it in single quotes",

@@ -168,7 +168,7 @@ impl Target {
             let backups: Vec<_> = files.backups().copied().collect();
             let points: Vec<_> = backups.iter().map(Name::point).collect();
             let oldest = rule.oldest_needed(&points);
-            oldest.map(|at| files.take_before(backups[at])).unwrap_or_default()
+            oldest.map_or_default(|at| files.take_before(backups[at]))
         };
         if let Way::Bucket(_, folder) = &self.way {
             let deleted = folder.delete(unneeded.iter().map(ToString::to_string));

@@ -96,7 +96,7 @@ pub(super) fn check(
     let (mut changed, mut notes, after) = (Vec::new(), Vec::new(), count_rows(db, all)?);
     for (number, (staged @ Staged { part, .. }, tally)) in all.iter().zip(tallies).enumerate() {
         let (table, added) = (&part.table, differences(db, staged, Fate::Missing)?);
-        let computed = Shape::of(db, table)?.map(|it| it.computed).unwrap_or_default();
+        let computed = Shape::of(db, table)?.map_or_default(|it| it.computed);
         let mut columns = added.keys().flatten().map(|it| &part.columns[*it]);
         if let Some(column) = columns.find(|it| computed.contains(it)) {
             return Err(SourceError::Refused(format!(

@@ -104,8 +104,7 @@ fn columns_of(sql: &Sql, table: &str) -> rusqlite::Result<Vec<Column>> {
         } else {
             sql.db.column_metadata(Some("main"), table, &name)?.1
         };
-        let collation =
-            collation.map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let collation = collation.map_or_default(|name| name.to_string_lossy().into_owned());
         let order = Order::named(&collation);
 
         let mut of = declared(&declared_type);

@@ -172,9 +172,7 @@ impl Reader<'_> {
 
     /// Returns a clause such as `WHERE`, with a space before it, or nothing.
     pub(super) fn clause(&mut self, word: &str, expression: Option<&Expr<'_>>) -> String {
-        expression
-            .map(|expression| format!(" {word} {}", self.sql_of(expression)))
-            .unwrap_or_default()
+        expression.map_or_default(|expression| format!(" {word} {}", self.sql_of(expression)))
     }
 
     fn by_its_form(&mut self, expression: &Expr<'_>) -> Value {
@@ -278,7 +276,7 @@ impl Reader<'_> {
             Expr::InTable { lhs, not: is_negated, rhs, args } => {
                 let mut left = self.side(lhs);
                 let columns = self.rows_of(rhs).columns;
-                let arguments = args.map(|arguments| self.arguments(arguments)).unwrap_or_default();
+                let arguments = args.map_or_default(|arguments| self.arguments(arguments));
                 let rows = self.table_as_list(&mut left, &columns, format!("{rhs}{arguments}"));
                 truth(format!("{}{} IN {rows}", left.into_sql(), not(*is_negated)))
             }

@@ -400,7 +400,7 @@ impl Reader<'_> {
             let is_joined = |column: &Column| {
                 rows.joined.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
             };
-            let owner = rows.name.as_ref().map(|name| quoted(name) + ".").unwrap_or_default();
+            let owner = rows.name.as_ref().map_or_default(|name| quoted(name) + ".");
             for column in rows
                 .columns
                 .iter()

@@ -53,14 +53,13 @@ impl Reader<'_> {
         mut rows: Vec<Rows>,
     ) -> Subqueries {
         let mut subqueries = Subqueries::new();
-        rows.extend(from.map(|from| self.rows_in(from, &mut subqueries)).unwrap_or_default());
+        rows.extend(from.map_or_default(|from| self.rows_in(from, &mut subqueries)));
         self.scopes.push(Scope::of(rows));
         subqueries
     }
 
     fn rows_in(&mut self, from: &FromClause<'_>, subqueries: &mut Subqueries) -> Vec<Rows> {
-        let mut all =
-            from.select.map(|first| self.rows_of_part(first, subqueries)).unwrap_or_default();
+        let mut all = from.select.map_or_default(|first| self.rows_of_part(first, subqueries));
 
         for join in from.joins.as_deref().unwrap_or_default() {
             let is_natural = matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
@@ -179,11 +178,11 @@ impl Reader<'_> {
         from: Option<&FromClause<'_>>,
         subqueries: &mut Subqueries,
     ) -> String {
-        from.map(|from| format!(" FROM {}", self.joins(from, subqueries))).unwrap_or_default()
+        from.map_or_default(|from| format!(" FROM {}", self.joins(from, subqueries)))
     }
 
     fn joins(&mut self, from: &FromClause<'_>, subqueries: &mut Subqueries) -> String {
-        let mut sql = from.select.map(|first| self.table(first, subqueries)).unwrap_or_default();
+        let mut sql = from.select.map_or_default(|first| self.table(first, subqueries));
         for join in from.joins.as_deref().unwrap_or_default() {
             sql.extend([&join_sql(join.operator), " ", &self.table(&join.table, subqueries)]);
             match &join.constraint {

@@ -62,10 +62,8 @@ impl Reader<'_> {
         let (sql, table, returning) = match statement {
             Stmt::Insert { with, or_conflict, tbl_name, columns, body, returning } => {
                 let with = self.with(with.as_ref());
-                let names = columns
-                    .as_ref()
-                    .map(|names| format!(" {}", names_sql(names)))
-                    .unwrap_or_default();
+                let names =
+                    columns.as_ref().map_or_default(|names| format!(" {}", names_sql(names)));
                 let rows = match body {
                     InsertBody::Select(select, upsert) => {
                         self.insert(tbl_name, columns.as_ref(), select, *upsert)
@@ -171,7 +169,7 @@ impl Reader<'_> {
         let excluded = Rows::in_registers("excluded", &target.rows.columns, false);
         self.scopes.push(Scope::of(vec![target.rows.clone(), excluded]));
         while let Some(Upsert { index, do_clause, next }) = upsert {
-            sql.extend([" ON CONFLICT", &index.as_ref().map(conflict_sql).unwrap_or_default()]);
+            sql.extend([" ON CONFLICT", &index.as_ref().map_or_default(conflict_sql)]);
             match do_clause {
                 UpsertDo::Nothing => sql += " DO NOTHING",
                 UpsertDo::Set { sets, where_clause } => {
