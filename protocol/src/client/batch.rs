@@ -160,7 +160,8 @@ impl<T: DeserializeOwned> Receiver<T> {
                     "more than {MAX_BATCH_ITEMS} items in a batch"
                 )));
             }
-            let (item, after) = postcard::take_from_bytes(rest).map_err(wire::malformed)?;
+            let (item, after) = postcard::take_from_bytes(rest)
+                .map_err(|error| wire::malformed(wire::why_undecodable(&error)))?;
             items.push(item);
             rest = after;
         }

@@ -164,6 +164,13 @@ mod tests {
         assert_eq!(read(str::from_utf8(&text).unwrap()).unwrap().2.unwrap(), "\"\n");
     }
 
+    /// Found by a review of an update: from 1.0.157 on, `serde_json` would take such stored arguments for damage.
+    #[test]
+    fn no_key_is_reserved() {
+        let args = r#"{"x":{"$serde_json::private::RawValue":"1"}}"#;
+        assert_eq!(read(&format!("a {args}")), Some(("a", args.into(), None)));
+    }
+
     #[test]
     fn what_a_program_might_not_read_is_refused() {
         let deep = format!("a {{\"b\":{}{}}}", "[".repeat(200), "]".repeat(200));

@@ -15,8 +15,8 @@ use super::recent_lines::RecentLines;
 use super::{Common, log_file};
 use crate::compat::Worded;
 
-/// Default log filter. The storage engine logs warnings only, and not that its cache is small for a machine with many cores,
-/// which is intended. Lines of tarpc are hidden: they name
+/// Default log filter. The storage engine logs warnings only. Its `tree` would warn at each start on a machine with
+/// many cores that our cache is small, which is intended. Lines of tarpc are hidden: they name
 /// neither the call nor the peer, and our code logs each error.
 pub(crate) const DEFAULT_FILTER: &str =
     "info,fjall=warn,lsm_tree=warn,lsm_tree::tree=error,tarpc=off";

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use futures_util::future::poll_immediate;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use postcard::{DecodeError, DeserializerError, UnexpectedEnd};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tarpc::server::{BaseChannel, Channel, Serve};
@@ -41,6 +42,12 @@ pub(crate) fn malformed(what: impl Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, MalformedMessage(what.to_string()))
 }
 
+/// Says why postcard cannot decode some bytes. Its own texts are only the names of variants, such as `Pop`.
+pub fn why_undecodable(error: &DeserializerError<UnexpectedEnd, !>) -> &'static str {
+    let is_cut_off = matches!(error, DeserializerError::Decode(DecodeError::Pop(_)));
+    if is_cut_off { "its bytes end too early" } else { "its bytes have an invalid value" }
+}
+
 /// Allocates once: a buffer that grows would copy a large batch twice.
 pub(crate) fn encode(item: &impl Serialize) -> io::Result<Bytes> {
     let bytes = postcard::serialized_size(item).map_err(io::Error::other)?;
@@ -52,7 +59,7 @@ pub(crate) fn encode(item: &impl Serialize) -> io::Result<Bytes> {
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     // tarpc adds the peer's deadline to the clock while decoding, and panics if that overflows.
     match catch_unwind(AssertUnwindSafe(|| postcard::from_bytes(bytes))) {
-        Ok(decoded) => decoded.map_err(malformed),
+        Ok(decoded) => decoded.map_err(|error| malformed(why_undecodable(&error))),
         Err(_panic) => Err(malformed("deadline out of range")),
     }
 }
@@ -240,6 +247,13 @@ mod tests {
         let context = ((secs, 0_u32), trace);
         let message = postcard::to_vec(&(0_u8, context, 1_u64, 7_u8)).unwrap();
         BytesMut::from(&message[..])
+    }
+
+    #[test]
+    fn message_that_cannot_be_decoded_is_explained_in_words() {
+        let error = |bytes: &[u8]| decode::<(bool, u64)>(bytes).unwrap_err().to_string();
+        assert_eq!(error(&[1, 0x80]), "malformed message: its bytes end too early");
+        assert_eq!(error(&[7, 0]), "malformed message: its bytes have an invalid value");
     }
 
     #[test]

@@ -42,7 +42,7 @@ mod tls;
 
 pub use codec::{
     Codec, MAX_DEADLINE, MAX_FRAME_BYTES, MAX_REQUESTS_PER_CONNECTION, MalformedMessage, Transport,
-    client_transport, closed_by_peer, or_default, serve_connection,
+    client_transport, closed_by_peer, or_default, serve_connection, why_undecodable,
 };
 pub(crate) use codec::{encode, framing, malformed};
 pub(crate) use connection::open;

@@ -261,7 +261,10 @@ fn from_postcard<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Result<T, Invali
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Ok(value),
         Ok((_, rest)) => Err(InvalidRecord(format!("{} additional bytes in a record", rest.len()))),
-        Err(error) => Err(InvalidRecord(format!("cannot decode record: {error}"))),
+        Err(error) => Err(InvalidRecord(format!(
+            "cannot decode record: {}",
+            protocol::wire::why_undecodable(&error)
+        ))),
     }
 }
 

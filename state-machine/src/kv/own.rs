@@ -14,6 +14,7 @@
 //! | 5, its last revision, its number | the [outline](super::outlines) of an older page; from level 7 on |
 
 use bytes::Bytes;
+use protocol::wire::why_undecodable;
 use serde::{Deserialize, Serialize};
 
 use crate::machine::MachineError;
@@ -132,7 +133,8 @@ impl Ledger {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, MachineError> {
-        let (mut ledger, rest): (Self, _) = postcard::take_from_bytes(bytes).map_err(damaged)?;
+        let (mut ledger, rest): (Self, _) =
+            postcard::take_from_bytes(bytes).map_err(|error| damaged(why_undecodable(&error)))?;
         if !rest.is_empty() {
             let (retention, pauses) = decode(rest)?;
             (ledger.retention, ledger.pauses) = (Some(retention), pauses);
@@ -161,7 +163,7 @@ pub(super) fn encode(record: &impl Serialize) -> Bytes {
 }
 
 pub(super) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, MachineError> {
-    postcard::from_bytes(bytes).map_err(damaged)
+    postcard::from_bytes(bytes).map_err(|error| damaged(why_undecodable(&error)))
 }
 
 pub(super) fn damaged(error: impl std::fmt::Display) -> MachineError {

@@ -88,8 +88,8 @@ pub(super) fn decode(mut stored: Bytes) -> Result<Record, MachineError> {
     if index != HAS_MORE {
         return Ok(Record::new(index, stored));
     }
-    let ((index, created, version, lease), value) =
-        postcard::take_from_bytes(&stored).map_err(|error| damaged(error.to_string()))?;
+    let ((index, created, version, lease), value) = postcard::take_from_bytes(&stored)
+        .map_err(|error| damaged(protocol::wire::why_undecodable(&error).to_owned()))?;
     Ok(Record { index, created, version, lease, value: stored.slice_ref(value) })
 }
 
