@@ -109,8 +109,11 @@ pub(crate) fn search_path() -> String {
     PYTHON.get().cloned().flatten().unwrap_or_default() + &std::env::var("PATH").unwrap_or_default()
 }
 
-/// `target/<profile>`, derived from the path of this executable in `deps` or `examples`.
+/// Returns `target/<profile>`. Cargo tells a test where it is, and puts an example into `examples` below it.
 pub(crate) fn binaries() -> PathBuf {
+    if let Some(outrigger) = option_env!("CARGO_BIN_EXE_outrigger") {
+        return Path::new(outrigger).with_file_name("");
+    }
     let this = std::env::current_exe().expect("the system knows what it runs");
     this.parent().and_then(Path::parent).expect("cargo puts it two levels deep").to_owned()
 }
