@@ -155,7 +155,8 @@ fn said(view: &View<'_>, node: NodeId) -> Option<Standing> {
 fn is_left_behind(view: &View<'_>) -> bool {
     let (Some(own), newest @ Some(_)) = (&view.reports.files, newest(view)) else { return false };
     let Versions { needed, current, .. } = view.copy.versions;
-    let cannot_run = needed != newest && own.report.cannot_run == needed;
+    // The log of a new cluster names no version for the entries before results begin, and any version can pass those.
+    let cannot_run = needed.is_some() && needed != newest && own.report.cannot_run == needed;
     (cannot_run || current != newest)
         && own.report.offer.map(|offer| offer.version) == newest
         && others_run(view, newest)

@@ -3,7 +3,7 @@
 use protocol::level::{KNOWN, SOUND_TABLES};
 use protocol::machine::versions::{Offer, Report, Version};
 use raft::command::{Command, Kind};
-use raft::consensus::{Entry, Index, LogId, MachineState, NodeId, Term};
+use raft::consensus::{Entry, Index, LogId, MachineState, NodeId, Restored, Term};
 use raft::pipeline::digest_commits::{MachineEvent, Passed};
 use raft::pipeline::digest_entries::EntriesEvent;
 use raft::pipeline::machine_link::versions::{OwnFiles, Trial};
@@ -11,7 +11,7 @@ use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
 use super::commits::{World, command, entry_of, id};
-use super::fixture::{Node, attached, commits, old_log, payload, run};
+use super::fixture::{Node, attached, commits, old_log, payload, run, three};
 use super::levels::{NEXT, cluster};
 use super::tables::Tables;
 use crate::recorded::sentence;
@@ -242,6 +242,33 @@ fn voter_that_lacks_the_broken_version_does_not_hold_up_the_corrected_one() {
         let expected = if restarts { broken } else { corrected };
         assert_eq!(nodes[1].condition().program.cluster, Some(expected), "{lacking}");
     }
+}
+
+/// Found by the tutorial on a busy machine: the follower gave up its vote just before the leader was killed.
+#[test]
+fn follower_whose_program_starts_slowly_is_not_left_behind_by_the_first_version() {
+    let version = Version(1);
+    let offer = Offer { version, recompute: false, by_operator: false, number: 0 };
+    let node = |id: NodeId| {
+        let mut node = Node::new(id, Restored::default(), commits(), Tables::default());
+        if id != NodeId(3) {
+            let running = version.added_to(&format!("1+level.{KNOWN}+tables"));
+            node.tell(attached(0, LogId::default(), "program", &running));
+        }
+        node
+    };
+    let mut nodes = three(node, 100);
+
+    // Results have begun by now, so the log names no version for its first entries.
+    for node in &mut nodes {
+        let report = Report { offer: Some(offer), ..Report::default() };
+        node.inbox.push(EntriesEvent::OwnFiles(Some(Box::new(OwnFiles { report, trial: None }))));
+    }
+    run(&mut nodes, 100);
+
+    let slow = nodes[2].condition();
+    assert_eq!(slow.program.cluster, Some(version));
+    assert_eq!(slow.refusal, None);
 }
 
 /// Found by the simulator: one node applied the entry with the second version, and the others with
