@@ -4,8 +4,10 @@ use protocol::client::Outcome;
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index};
 use raft::pipeline::SubmitOutcome;
+use tokio::sync::oneshot::error::TryRecvError;
 
 use super::commits::{World, command, done, entry_of, open};
+use super::snapshots::capture;
 
 /// Entry that breaks the state machine.
 const POISON: u64 = 3;
@@ -83,6 +85,20 @@ fn machine_that_applied_quarantined_entry_is_rebuilt() {
         world.apply(&log());
         assert_eq!((world.applied_indexes(), world.discarded.len()), (vec![2, 4], 2));
         assert_skipped(world.outcome(command(6, 1, 2)));
+    }
+}
+
+/// Found by the simulator: the snapshot had begun before the quarantine. After a restart, the copy differed unnoticed.
+#[test]
+fn state_with_a_quarantined_entry_becomes_no_snapshot() {
+    let mut world = World::attached();
+    world.apply(&log()[..4]);
+    world.detach();
+    world.feed(&log()[4..]);
+
+    assert!(capture(&mut world, POISON - 1).try_recv().is_ok_and(|it| it.is_ok()));
+    for applied in [POISON, POISON + 1] {
+        assert_eq!(capture(&mut world, applied).try_recv(), Err(TryRecvError::Closed));
     }
 }
 

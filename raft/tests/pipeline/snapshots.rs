@@ -38,7 +38,7 @@ fn elsewhere(index: usize) -> World {
     world
 }
 
-fn capture(
+pub(crate) fn capture(
     world: &mut World,
     at_least: u64,
 ) -> oneshot::Receiver<Result<SessionTable, CaptureRefused>> {

@@ -44,7 +44,9 @@ impl DigestCommits {
         // Without an attached state machine, no more results are expected.
         let has_results = at_least <= self.applied.index
             || !self.is_attached() && self.batches.nothing_in_flight();
-        if self.checks.results.is_stopped() {
+        // A restart forgets that the state has applied a quarantined entry, so its snapshot would pass as sound.
+        let is_wrong = self.checks.broken_entry.applied_quarantined(at_least).is_some();
+        if is_wrong || self.checks.results.is_stopped() {
             self.captures.waiting = None;
         } else if at_least <= self.sessions.last_index()
             && has_results
