@@ -62,7 +62,7 @@ pub(crate) struct Back {
     /// A version that the nodes still have, as `log` shows it [default: the one before the present one]
     #[arg(long, value_name = "VERSION", value_parser = |it: &str| Version::parse(it).ok_or("a version has 16 hexadecimal digits"))]
     to: Option<Version>,
-    /// Go back although the tables have had migrations, or an edition, that this version lacks, or although the cluster does not remember it
+    /// Go back although the tables have had migrations that this version lacks, or although the cluster does not remember it
     #[arg(long)]
     force: bool,
 }

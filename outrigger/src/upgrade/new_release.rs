@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, bail};
 use protocol::client::health::connect_monitor;
 use protocol::level::FLOOR;
+use protocol::machine::versions::Version;
 use state_machine::{bytes_of_tables, step_to_edition};
 
 use super::nodes::{self, ANSWER_LIMIT, Node, within};
@@ -42,12 +43,19 @@ pub(crate) async fn check_edition(cluster: &Description) -> Result<()> {
 
     let step = step_to_edition(&node.description.directory)
         .with_context(|| format!("cannot read the tables of {}", node.name()))?;
-    match step {
-        Some(step) if may_have_package(node).await => {
-            bail!("no node was restarted, because this release would refuse each command: {step}")
-        }
-        Some(_) | None => Ok(()),
+    let Some(step) = step else { return Ok(()) };
+
+    // Without a version, no trial can ask the program for its package.
+    let Some(version) = node.program.cluster else {
+        bail!(
+            "no node was restarted, because this release may refuse each command. If the program has no package for Python or \
+             TypeScript, restart the service of each node yourself. Otherwise {step}"
+        );
+    };
+    if may_have_package(node, version).await {
+        bail!("no node was restarted, because this release would refuse each command: {step}");
     }
+    Ok(())
 }
 
 /// Returns a line for the operator if the nodes run, but refuse each command because their tables lack the edition.
@@ -65,8 +73,7 @@ pub(crate) async fn warning_of_edition(cluster: &Description) -> Option<String> 
 }
 
 /// A program without a package is admitted at once. One that does not start has probably got the new package already.
-async fn may_have_package(node: &Node) -> bool {
-    let Some(version) = node.program.cluster else { return true };
+async fn may_have_package(node: &Node, version: Version) -> bool {
     let Ok(trial) = Trial::start(node, version, 0).await else { return true };
     let surroundings = trial.surroundings().await;
     trial.end().await;

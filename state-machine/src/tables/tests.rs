@@ -1,5 +1,6 @@
 //! The arguments of each call list what the program asks for.
 
+mod admission;
 mod damage_tests;
 mod editing;
 mod importing;

@@ -20,7 +20,7 @@ use crate::tables::sql::failure;
 pub(super) struct Admission {
     /// Whether the last entry that has run had the edition.
     is_noted: bool,
-    /// What the leader has found with this program, as long as no row has changed since.
+    /// What the leader has found with this program. If the program names the edition, only until a row changes.
     old_times: Option<OldTimes>,
 }
 
@@ -33,10 +33,13 @@ impl Admission {
     pub(super) fn follow(
         &mut self,
         db: &Connection,
+        claim: Claim,
         has_changed_rows: bool,
     ) -> rusqlite::Result<()> {
         self.is_noted = editions::is_noted(db)?;
-        self.old_times.take_if(|_| has_changed_rows);
+
+        // For any other program, another read of all rows could only change the text of the step.
+        self.old_times.take_if(|_| has_changed_rows && claim == Claim::Named);
         Ok(())
     }
 
@@ -64,6 +67,13 @@ impl Tables {
     pub(super) fn may_call_program(&self) -> bool {
         let may_be_converted = self.admission.old_times.as_ref().is_none_or(OldTimes::is_empty);
         self.is_admitted() || self.declaration.claim() == Claim::Named && may_be_converted
+    }
+
+    /// Whether the present entry notes the edition.
+    pub(super) fn notes_edition(&self) -> bool {
+        // An entry that each copy runs is of release 0.1.22, which has noted only an edition that the program names.
+        let is_old = self.sql.journal.borrow().is_none();
+        if is_old { self.declaration.claim() == Claim::Named } else { self.may_call_program() }
     }
 
     /// Returns what an operator must do, unless the tables are admitted.

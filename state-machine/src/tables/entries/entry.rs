@@ -219,13 +219,13 @@ impl<'a, M: Manner> Step<'a, M> {
         let Tables { sql, holds_effects, time_ms: last_ms, .. } = &*self.tables;
 
         // Both rarely change, and each statement here costs each command.
-        let is_admitted = self.tables.may_call_program();
+        let has_edition = self.tables.notes_edition();
         let unchanged = "SELECT 1 FROM outrigger_facts WHERE (edition NOT NULL) = ? AND (held_ms IS NOT NULL) = ?";
-        if sql.own(unchanged)?.exists((is_admitted, holds_effects))? {
+        if sql.own(unchanged)?.exists((has_edition, holds_effects))? {
             return Ok(());
         }
 
-        editions::follow(sql, is_admitted)?;
+        editions::follow(sql, has_edition)?;
         pauses::follow_hold(sql, *holds_effects, *last_ms, self.time_ms)
     }
 

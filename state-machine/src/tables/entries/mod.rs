@@ -250,12 +250,19 @@ impl Tables {
     }
 
     /// Returns the terms of the try with this number, which begins at `now_ms`.
+    ///
+    /// Tables that are not admitted allow no try, because they would refuse its outcome. `raft` may not know that yet: it has
+    /// attached to empty tables, and has then filled them from a snapshot or an old log.
     pub(crate) fn terms_of_effect(
         &self,
         at: Position,
         number: u32,
         now_ms: u64,
     ) -> Result<EffectTerms, MachineError> {
+        if let Some(step) = self.step_to_admission() {
+            return Err(MachineError::Program(step));
+        }
+
         self.committed(|sql| work::terms_of_effect(sql, at, number, now_ms))
             .map_err(failure("reading an effect"))
     }

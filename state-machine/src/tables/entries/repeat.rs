@@ -128,9 +128,9 @@ impl Tables {
             tracing::error!("{error}, so they are left out");
             repetition.to_mut().writes.retain(|it| it.index != entry);
         };
-        // The last step of an import can take as long as a migration.
+        // The last step of an import, and the search for old times, can take as long as a migration.
         let imports = self.edited_ms.is_some_and(|at| self.time_ms.abs_diff(at) < import::IDLE_MS);
-        let is_slow = self.is_behind || self.proofs.is_due || imports;
+        let is_slow = self.is_behind || self.proofs.is_due || imports || !self.is_admitted();
         let patience = LIMITS_OF_ENTRY * self.limit + u32::from(is_slow) * migrations::LIMIT;
         let agenda = self.agenda();
         Ok(Repeated {
@@ -192,7 +192,7 @@ impl Tables {
         if changes.has_changed_facts || !self.admission.is_noted() {
             let has_changed_rows =
                 changes.has_migrated || changes.has_edited || !changes.tables.is_empty();
-            self.admission.follow(&self.sql.db, has_changed_rows)?;
+            self.admission.follow(&self.sql.db, self.declaration.claim(), has_changed_rows)?;
         }
         self.database().announcer.tables(last.index, &changes.tables);
         self.effect_edits += u64::from(changes.has_edited_effects);

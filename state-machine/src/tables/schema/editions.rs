@@ -56,9 +56,9 @@ pub(crate) fn step(claim: Claim, old_times: Option<&OldTimes>) -> String {
         Read docs/reference/editions.md, give the App edition=2027 (in TypeScript, edition: 2027)";
 
     match (claim, old_times.filter(|it| !it.is_empty())) {
-        (Claim::Named, None) => {
-            "the leader is reading the tables for the edition. Try again".to_owned()
-        }
+        (Claim::Named, None) => "the leader is reading the tables for the edition. Try again. \
+             If this lasts, `outrigger status --all` has the step"
+            .to_owned(),
         (Claim::Named, Some(migration)) => format!(
             "the edition {KNOWN} needs a new migration that converts the stored times, because comparisons would miss \
              those of the older form. Add this one, as docs/reference/editions.md explains, and run `outrigger upgrade`:{migration}"

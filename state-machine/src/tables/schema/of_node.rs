@@ -13,12 +13,21 @@ use crate::tables::sql::disk::open_of_node;
 pub(crate) enum Unfit {
     #[error("its migration {0} has not run. Only `outrigger upgrade` brings a new one")]
     Ahead(String),
+    #[error(
+        "it has the package of a release before 0.2.0, and names no edition, so the tables would refuse each of its commands. \
+         Give its App edition={KNOWN} (in TypeScript, edition: {KNOWN}), and bring it as a new version"
+    )]
+    OlderRules,
     #[error("the tables of the node cannot be read: {0}")]
     Unreadable(#[from] rusqlite::Error),
 }
 
-/// Returns what the node's tables have had, and this version lacks.
+/// Returns the migrations that the node's tables have had, and this version lacks.
 pub(crate) fn lacking(file: &Path, declaration: &Declaration) -> Result<Vec<String>, Unfit> {
+    if declaration.claim() == Claim::OlderRules {
+        return Err(Unfit::OlderRules);
+    }
+
     let db = open_of_node(file)?;
     let mut select =
         db.prepare("SELECT 'the migration ' || name FROM outrigger_migrations ORDER BY number")?;
@@ -26,10 +35,7 @@ pub(crate) fn lacking(file: &Path, declaration: &Declaration) -> Result<Vec<Stri
     if let Some(new) = declaration.migrations.get(done.len()) {
         return Err(Unfit::Ahead(new.name.clone()));
     }
-    let later = done.into_iter().skip(declaration.migrations.len());
-    let edition =
-        (declaration.claim() == Claim::OlderRules).then(|| format!("the edition {KNOWN}"));
-    Ok(later.chain(edition).collect())
+    Ok(done.into_iter().skip(declaration.migrations.len()).collect())
 }
 
 /// Whether the node's tables have had all migrations of this version, and the edition. Its start then reads no row.
