@@ -40,7 +40,7 @@ use crate::program::socket::SocketLauncher;
 use crate::register::Register;
 use crate::repair::{self, Repairs};
 use crate::server::Connection;
-use crate::settings::{Config, MachineKind, ProcessConfig, ProgramConfig};
+use crate::settings::{Config, MachineKind, ProcessConfig};
 use crate::with_tables::Setup;
 use crate::worker::{self, Ended, MachineHandle, Panic};
 
@@ -59,16 +59,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// # Errors
 /// [`DaemonError`]. Acknowledged entries are not affected.
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), DaemonError> {
-    run_with(config, ProgramConfig::DEFAULT, stop).await
-}
-
-/// Like [`run`], with all settings.
-pub(crate) async fn run_with(
-    config: Config,
-    programs: ProgramConfig,
-    stop: impl Future<Output = ()>,
-) -> Result<(), DaemonError> {
-    let Config { process, machine, program: command, frames, answer_timeout } = config;
+    let Config { process, machine, program: command, frames, answer_timeout, programs } = config;
     if frames {
         let launcher = |program: CommandLine, directory: &Path, limit| {
             let program = Some(program).filter(|program| !program.command.is_empty());

@@ -357,7 +357,7 @@ pub trait Machine: Send + 'static {
     }
 }
 
-/// More than all batches in flight have. A released server never takes the traces.
+/// More than all batches in flight have. A caller that does not ask for the traces never takes them.
 pub(crate) const MAX_TRACES: usize = 1 << 18;
 
 /// Effects by position, or why they cannot be listed.

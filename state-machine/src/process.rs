@@ -16,18 +16,18 @@ use tracing::error;
 use crate::daemon::{self, DaemonError};
 use crate::machine::{Machine, MachineError};
 use crate::program::PROGRAM_VARIABLE;
-use crate::settings::{Flags, ProcessConfig, ProcessFlags, ProgramConfig};
+use crate::settings::{Flags, ProcessConfig, ProcessFlags};
 use crate::trials::executable::{self, EXECUTABLE_VARIABLE};
 
 /// Runs the program `state-machine`.
 pub fn main() -> ExitCode {
     start(async |it: Loaded<Flags>, stop| {
-        let programs = ProgramConfig::of(&it.settings);
+        let config = it.config;
         match env::var_os(EXECUTABLE_VARIABLE) {
             Some(file) => {
-                executable::keep(file, it.config.process, programs.has_versions, stop).await
+                executable::keep(file, config.process, config.programs.has_versions, stop).await
             }
-            None => daemon::run_with(it.config, programs, stop).await.map(|()| 0),
+            None => daemon::run(config, stop).await.map(|()| 0),
         }
     })
 }

@@ -148,6 +148,7 @@ pub struct Config {
     pub frames: bool,
     /// Timeout for an answer of the program.
     pub answer_timeout: Duration,
+    pub(crate) programs: ProgramConfig,
 }
 
 /// The settings for the processes of a program.
@@ -156,18 +157,6 @@ pub(crate) struct ProgramConfig {
     pub(crate) has_versions: bool,
     pub(crate) max_queries: usize,
     pub(crate) max_growth_mib: u64,
-}
-
-impl ProgramConfig {
-    pub(crate) const DEFAULT: Self = Self {
-        has_versions: true,
-        max_queries: DEFAULT_QUERY_WORKERS,
-        max_growth_mib: DEFAULT_GROWTH_MIB,
-    };
-
-    pub(crate) fn of(&Flags { versions, max_queries, max_growth_mib, .. }: &Flags) -> Self {
-        Self { has_versions: versions, max_queries, max_growth_mib }
-    }
 }
 
 impl DaemonSettings for ProcessFlags {
@@ -209,6 +198,11 @@ impl DaemonSettings for Flags {
             program: self.program.clone(),
             frames: self.frames,
             answer_timeout: Duration::from_millis(self.answer_timeout_ms),
+            programs: ProgramConfig {
+                has_versions: self.versions,
+                max_queries: self.max_queries,
+                max_growth_mib: self.max_growth_mib,
+            },
         })
     }
 }

@@ -128,9 +128,9 @@ class Endpoint {
         response.on('data', (chunk) => chunks.push(chunk));
         response.on('end', () => {
           const reply = this.judge(route, status, Buffer.concat(chunks).toString());
-          const text = `${url.origin} has a release of Outrigger without live queries: upgrade the node to use watch`;
-          const isOld = stream && reply.outcome === 'applied';
-          resolve(isOld ? { outcome: 'refused', text, isRejected: true } : reply);
+          const text = `${url.origin} has answered without a stream: let your proxy pass on the header Accept`;
+          const lacksStream = stream && reply.outcome === 'applied';
+          resolve(lacksStream ? { outcome: 'refused', text, isRejected: true } : reply);
         });
       });
       request.end(body);

@@ -14,8 +14,8 @@ const { jsonSchemaOf, rejectPromise } = require('./validators.js');
 /**
  * @typedef {import('./handle.js').Handle} Handle
  * @typedef {{ id?: number, kind: string, name: string, args: object, index: number, time_ms: number,
- *   level?: number, amounts?: boolean, caller?: string, work?: string, outcome?: { result?: string, error?: string },
- *   workflow?: any, without_edition?: boolean, proof?: Proof, lists?: boolean }} Run
+ *   level?: number, caller?: string, work?: string, outcome?: { result?: string, error?: string },
+ *   workflow?: any, without_edition?: boolean, proof?: Proof }} Run
  * @typedef {{ messages?: { name: string, value: unknown }[] }} Proof
  */
 
@@ -161,8 +161,6 @@ class Program {
       send(`"ask":${json}`);
       return read(pipe.receive());
     };
-    ask.takesLists = run.lists === true;
-    ask.knowsAmounts = run.amounts === true;
     // The node repeats a timeless query for its watchers only after a write.
     let isTimeless = run.kind === 'query';
     const noteTime = () => {

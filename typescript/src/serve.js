@@ -40,7 +40,7 @@ function serve(name, program) {
     }
     if (request.op === 'inspect') return program.inspect(request);
     if (request.op !== 'hello')
-      return { error: 'a program with tables needs Outrigger 0.1.5 or later' };
+      return { error: `a program with tables has no operation ${request.op}` };
     program.hasOlderNode = request.edition === undefined;
     if (program.hasOlderNode && !program.namesEdition) return { error: OLDER_NODE };
     program.cluster = request.cluster;

@@ -18,7 +18,7 @@ const { places } = require('./parameters.js');
 const { isValidator, rejectPromise, validate } = require('./validators.js');
 const { fromSql, statement, toMs } = require('./values.js');
 
-/** @typedef {((json: string, read?: (reply: string) => any) => any) & { takesLists: boolean, knowsAmounts: boolean }} Ask */
+/** @typedef {(json: string, read?: (reply: string) => any) => any} Ask */
 /** @typedef {import('../outrigger.js').Reader} DeclaredReader */
 /** @typedef {import('../outrigger.js').Transaction} DeclaredTransaction */
 
@@ -62,7 +62,7 @@ function requestAll(ask, items, write, read) {
     bytes = 0;
     // The node leaves the rest of a list unanswered when its reply has grown long.
     for (const rest = list.splice(0); rest.length; ) {
-      const replies = ask.takesLists ? ask(`[${rest}]`).answers : [ask(rest[0])];
+      const replies = ask(`[${rest}]`).answers;
       for (const it of replies) results.push(read(checkReply(it)));
       rest.splice(0, replies.length);
     }
@@ -194,8 +194,7 @@ class Reader {
     const [validator, sql, ...values] = isValidator(parameters[0])
       ? parameters
       : [undefined, ...parameters];
-    const takesAmounts = validator !== undefined && this.#ask.knowsAmounts;
-    const question = statement(sql, values, this.#program, takesAmounts);
+    const question = statement(sql, values, this.#program, validator !== undefined);
     const { columns, rows, amounts = [] } = request(this.#ask, question);
     if (new Set(columns).size < columns.length) {
       throw new TypeError(

@@ -10,17 +10,13 @@ const INSERT = 'INSERT INTO t VALUES (?)';
 const ALL = 'SELECT v FROM t ORDER BY v';
 
 /** After `call` or `query`, `trips` has the length of each list, and 'one' for a request that is no list. */
-function open(t, { isOldNode = false } = {}) {
-  const { receive, send } = Pipe.prototype;
+function open(t) {
+  const { send } = Pipe.prototype;
   const trips = [];
   t.mock.method(Pipe.prototype, 'send', function (line) {
     const { ask } = JSON.parse(line);
     if (ask) trips.push(ask.length ?? 'one');
     send.call(this, line);
-  });
-  t.mock.method(Pipe.prototype, 'receive', function () {
-    const line = receive.call(this);
-    return isOldNode ? line.replace('"lists":true,', '') : line;
   });
   let body;
   const app = new App('trips', { migrations: { 1: 'CREATE TABLE t (v UNIQUE)' } });
@@ -40,48 +36,44 @@ function open(t, { isOldNode = false } = {}) {
   };
 }
 
-for (const isOldNode of [false, true]) {
-  const node = isOldNode ? 'node without lists' : 'node with lists';
+test('node runs a batch and an array of rows in order', (t) => {
+  const { call, query, trips } = open(t);
+  const results = call((tx) => [
+    tx.executeMany('INSERT OR IGNORE INTO t VALUES (:v)', [[1], { v: 2 }, [1]]),
+    tx.batch([INSERT, 3], ['SELECT v FROM t WHERE v IN (?)', [2, 3]]),
+    tx.executeMany(INSERT, []),
+    tx.batch(),
+  ]);
+  assert.deepEqual(results, [2, [[], [[2], [3]]], 0, []]);
+  assert.deepEqual(trips, [3, 2]);
 
-  test(`${node} runs a batch and an array of rows in order`, (t) => {
-    const { call, query, trips } = open(t, { isOldNode });
-    const results = call((tx) => [
-      tx.executeMany('INSERT OR IGNORE INTO t VALUES (:v)', [[1], { v: 2 }, [1]]),
-      tx.batch([INSERT, 3], ['SELECT v FROM t WHERE v IN (?)', [2, 3]]),
-      tx.executeMany(INSERT, []),
-      tx.batch(),
-    ]);
-    assert.deepEqual(results, [2, [[], [[2], [3]]], 0, []]);
-    assert.deepEqual(trips, isOldNode ? Array(5).fill('one') : [3, 2]);
+  const rows = query((db) => db.batch([ALL], ['SELECT :v', { v: 2n ** 60n }]));
+  assert.deepEqual(rows, [[[1], [2], [3]], [[2n ** 60n]]]);
+  assert.deepEqual(trips, [2]);
+});
 
-    const rows = query((db) => db.batch([ALL], ['SELECT :v', { v: 2n ** 60n }]));
-    assert.deepEqual(rows, [[[1], [2], [3]], [[2n ** 60n]]]);
-    assert.deepEqual(trips, isOldNode ? ['one', 'one'] : [2]);
-  });
-
-  test(`${node} runs the statements before a wrong one, and no later one`, (t) => {
-    const { call, stored } = open(t, { isOldNode });
-    const many = (wrong) => (tx) => tx.executeMany(INSERT, [[1], ...wrong, [2]]);
-    const batch = (wrong) => (tx) => tx.batch([INSERT, 1], ...wrong, [INSERT, 2]);
-    for (const [body, expected] of [
-      [many([[1]]), ConstraintFailed],
-      [many([[1], 7]), ConstraintFailed],
-      [many([7]), /executeMany needs an array or an object for each row, not number/],
-      [many([Array(1)]), /SQL has no undefined/],
-      [many([[Number.NaN]]), InvalidValue],
-      [batch([['SELEC']]), SqlError],
-      [batch([[INSERT, 1], ALL]), ConstraintFailed],
-      [batch([ALL]), /batch needs an array for each statement, .* not string/],
-      [batch([[]]), /a statement is a string, not undefined/],
-    ]) {
-      call((tx) => {
-        tx.sql('DELETE FROM t');
-        assert.throws(() => body(tx), expected);
-      });
-      assert.deepEqual(stored(), [1]);
-    }
-  });
-}
+test('node runs the statements before a wrong one, and no later one', (t) => {
+  const { call, stored } = open(t);
+  const many = (wrong) => (tx) => tx.executeMany(INSERT, [[1], ...wrong, [2]]);
+  const batch = (wrong) => (tx) => tx.batch([INSERT, 1], ...wrong, [INSERT, 2]);
+  for (const [body, expected] of [
+    [many([[1]]), ConstraintFailed],
+    [many([[1], 7]), ConstraintFailed],
+    [many([7]), /executeMany needs an array or an object for each row, not number/],
+    [many([Array(1)]), /SQL has no undefined/],
+    [many([[Number.NaN]]), InvalidValue],
+    [batch([['SELEC']]), SqlError],
+    [batch([[INSERT, 1], ALL]), ConstraintFailed],
+    [batch([ALL]), /batch needs an array for each statement, .* not string/],
+    [batch([[]]), /a statement is a string, not undefined/],
+  ]) {
+    call((tx) => {
+      tx.sql('DELETE FROM t');
+      assert.throws(() => body(tx), expected);
+    });
+    assert.deepEqual(stored(), [1]);
+  }
+});
 
 test('list has a limit in bytes, and a larger statement travels alone', (t) => {
   const { call, trips } = open(t);

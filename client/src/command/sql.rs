@@ -130,11 +130,9 @@ impl Sql {
             let rows = rows_of(try_out().await?)?;
             return rows.report(&format!("Nothing was changed. {}", rows.forecast()), style);
         } else if !self.yes && io::stdin().is_terminal() && io::stderr().is_terminal() {
-            // A cluster below level 11 has no dry run.
-            let forecast =
-                try_out().await.ok().map(rows_of).transpose()?.map(|it| it.forecast() + ". ");
+            let forecast = rows_of(try_out().await?)?.forecast();
             let mut answer = String::new();
-            let asked = write!(io::stderr(), "{}Write? [y/N] ", forecast.unwrap_or_default());
+            let asked = write!(io::stderr(), "{forecast}. Write? [y/N] ");
             asked.and_then(|()| io::stdin().read_line(&mut answer)).map_err(CliError::Start)?;
             if !["y", "yes"].contains(&&*answer.trim().to_lowercase()) {
                 return Err(refused("nothing was changed"));

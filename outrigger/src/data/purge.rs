@@ -78,10 +78,10 @@ async fn run(source: &Source, waits_for_archives: bool) -> Result<ExitCode> {
     let (client, mut editor) = (source.client(), Editor::new(source));
     let stopped = |error| anyhow!("the purge is not complete: {error}");
     let waiting: Vec<[u64; 3]> = select(&client, WAITING).await.map_err(stopped)?;
-    // Below level 12, there is no such table.
-    let workflows: Vec<[u64; 1]> =
-        select(&client, "SELECT count(*) FROM outrigger_workflows").await.unwrap_or_default();
     let first = editor.write(&Edit::Purge { rest: None }).await.map_err(stopped)?;
+    // Tables of release 0.1.12 have got this table only with that write.
+    let workflows: Vec<[u64; 1]> =
+        select(&client, "SELECT count(*) FROM outrigger_workflows").await.map_err(stopped)?;
     let (mut entry, mut rest) =
         (first.committed, serde_json::from_value::<Option<_>>(first.result)?);
     while rest.is_some() {

@@ -140,14 +140,14 @@ pub enum Plea {
 pub struct Timers {
     /// From the copy of this node.
     pub listing: Listing,
-    /// Whether the cluster has the level for that.
+    /// Always true. The command of release 0.1.22 cannot read an answer without it.
     pub keeps_failed_work: bool,
 }
 
 impl Timers {
-    /// Joins the parts.
-    pub fn new(listing: Listing, keeps_failed_work: bool) -> Self {
-        Self { listing, keeps_failed_work }
+    /// Returns the answer with this listing.
+    pub fn new(listing: Listing) -> Self {
+        Self { listing, keeps_failed_work: true }
     }
 }
 

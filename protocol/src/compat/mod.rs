@@ -1,6 +1,6 @@
-//! Turns the texts and the reused fields of released messages into types.
+//! Turns the texts and the reused fields of messages into types.
 //!
-//! Released programs say their state in words, and read ours, so the words cannot change:
+//! The processes of release 0.1.22 say their state in words, and read ours during an upgrade, so the words cannot change:
 //! `proof/tests/messages/sentences.txt` records them. Decide by the types of this module.
 
 mod capabilities;

@@ -1,5 +1,4 @@
-//! What tables say about their effects beyond a [`Report`]. A report is released and cannot get a field, so
-//! these bytes follow it, and earlier releases ignore them.
+//! What tables say about their effects beyond a [`Report`]. These bytes follow the report.
 
 use std::collections::BTreeMap;
 
@@ -28,15 +27,13 @@ pub struct Queues {
     /// Effects that their workflow no longer wants, and that do not run. Each has its outcome.
     pub withdrawn: Vec<(Position, Attempt)>,
     /// Counts how often an operator has dropped, held or released effects in the tables. `raft` then lists them anew.
-    /// It follows the other fields, because an earlier release sends only those.
-    #[serde(skip)]
     pub edits: u64,
 }
 
 impl Queues {
     /// Returns the answer to a review.
     pub fn into_result(self, report: Report) -> CommandResult {
-        let bytes = postcard::to_vec(&(report, &self, self.edits)).expect("memory can be written");
+        let bytes = postcard::to_vec(&(report, self)).expect("memory can be written");
         CommandResult::Done(bytes.into())
     }
 
@@ -44,11 +41,7 @@ impl Queues {
     pub fn with_report(result: &CommandResult) -> Option<(Report, Option<Self>)> {
         let CommandResult::Done(bytes) = result else { return None };
         let (report, rest) = postcard::take_from_bytes(bytes).ok()?;
-        let queues = postcard::take_from_bytes::<Self>(rest).ok().map(|(queues, rest)| Self {
-            edits: postcard::from_bytes(rest).unwrap_or_default(),
-            ..queues
-        });
-        Some((report, queues))
+        Some((report, postcard::from_bytes(rest).ok()))
     }
 }
 
@@ -57,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn earlier_releases_read_the_report_and_send_no_queues() {
+    fn report_can_be_read_with_and_without_queues() {
         let report = Report { applied_index: 7, ..Report::default() };
         let paces = [("mail".to_owned(), Pace { at_once: 2, interval_us: 3 })].into();
         let queues = Queues { paces, withdrawn: vec![(Position(4, 5), Attempt::Gone)], edits: 6 };

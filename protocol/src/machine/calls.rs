@@ -292,7 +292,7 @@ struct Plans {
 mod tests {
     use super::*;
 
-    /// Released programs send and read these bytes. Never change them.
+    /// The processes of release 0.1.22 send and read these bytes.
     #[test]
     fn recorded_bytes_stay_and_later_fields_are_ignored() {
         let entries = EntryBlob::from_bytes("e".into());

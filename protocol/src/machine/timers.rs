@@ -179,7 +179,7 @@ impl Work {
 mod tests {
     use super::*;
 
-    /// Released programs send these bytes. Never change them.
+    /// The processes of release 0.1.22 send these bytes.
     #[test]
     fn recorded_listing_stays_and_later_fields_are_ignored() {
         let text = |it: &str| Some(it.to_owned());

@@ -315,7 +315,7 @@ class App:
             answer = (self._hello(request) if request.op == "hello"
                       else self._perform(request) if request.op == "perform"
                       else self._inspect(request) if request.op == "inspect"
-                      else {"error": "a program with tables needs Outrigger 0.1.5 or later"})
+                      else {"error": f"a program with tables has no operation {request.op}"})
             send(answers, {"id": request.id, **answer})
         if effects:
             os._exit(0)  # Python would wait for the threads of effects that hang.

@@ -10,7 +10,6 @@ import inspect
 import sys
 import types
 import typing
-from collections.abc import Callable
 from typing import Any
 
 import msgspec
@@ -26,7 +25,7 @@ _WITH_UNDEFINED_NAMES: dict[str, Any] = {"format": 3} if sys.version_info >= (3,
 def write_for_client(error: Refused) -> dict[str, Any]:
     """Returns the member `attributes` for the node. Raises `TypeError` if one of them cannot travel."""
     kind, values = type(error), {}
-    names = _names(kind, is_attribute=lambda name: hasattr(error, name))
+    names = _names(kind)
     for name in names:
         try:
             value = getattr(error, name)
@@ -42,7 +41,7 @@ def write_for_client(error: Refused) -> dict[str, Any]:
 def read_for_client(kind: type[Refused], json: str | bytes) -> dict[str, Any]:
     """Gives each attribute the type that the class declares. Without one, it stays plain JSON."""
     sent = msgspec.json.decode(json, type=dict[str, Any])
-    values = {name: sent[name] for name in _names(kind, sent.__contains__) if name in sent}
+    values = {name: sent[name] for name in _names(kind) if name in sent}
 
     for name, value in values.items():
         # The program can have a newer class, and the refusal matters more than one of its attributes.
@@ -51,18 +50,14 @@ def read_for_client(kind: type[Refused], json: str | bytes) -> dict[str, Any]:
     return values
 
 
-def _names(kind: type, is_attribute: Callable[[str], bool]) -> list[str]:
-    """Returns those of the class and of its bases.
-
-    A released class may have an attribute `for_clients` of its own, which lists no names. So a text
-    counts only if it names an attribute, as `("status")` does.
-    """
+def _names(kind: type) -> list[str]:
+    """Returns those of the class and of its bases. `("status")` lacks its comma, and means one name."""
     names: list[str] = []
     for base in reversed(kind.__mro__):
         listed = vars(base).get("for_clients")
-        if isinstance(listed, str) and is_attribute(listed):
+        if isinstance(listed, str):
             names.append(listed)
-        elif isinstance(listed, _COLLECTIONS) and all(isinstance(name, str) for name in listed):
+        elif isinstance(listed, _COLLECTIONS):
             # Each node must write the same answer, and the order of a set differs by process.
             names += listed if isinstance(listed, (tuple, list)) else sorted(listed)
     return [*dict.fromkeys(names)]

@@ -14,7 +14,7 @@ use super::view::View;
 use crate::consensus::{Membership, NodeId};
 
 /// What a node that holds the level names as its highest one. Every release that greets knows level 1,
-/// so no other node says this. And a leader of a release without holds waits for such a node, too.
+/// so no other node says this.
 pub(super) const HOLDS: Option<Level> = Some(0);
 
 #[derive(Debug, Default)]

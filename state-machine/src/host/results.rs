@@ -9,7 +9,7 @@ use super::{MAX_ANSWER_BYTES, result_bytes};
 
 /// Most bytes of such results. Further ones are dropped.
 pub(crate) const MAX_KEPT_BYTES: usize = 128 << 20;
-/// Earlier releases of `raft` never ask for them.
+/// A `raft` that has ended never asks for them.
 const KEEP: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]

@@ -105,7 +105,7 @@ impl OperatorServer {
                 let listing = machine.timers(selection.clone(), left).await.transpose();
                 let listing = listing.map_err(Declined::Unlisted)?;
                 if let Some(listing) = listing.filter(|it| it.applied_index >= wanted.0) {
-                    return Ok(Timers::new(listing, true));
+                    return Ok(Timers::new(listing));
                 }
             }
             sleep(self.shared.tick).await;

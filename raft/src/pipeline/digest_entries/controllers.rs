@@ -57,10 +57,6 @@ impl DigestEntries {
                 self.commits.reviews.agenda = Some((index, agenda));
             }
             ExtraEvent::FinishEffects(caller) => self.controllers.timers.finish_effects(caller),
-            ExtraEvent::Machine(surroundings, is_durable) => {
-                self.commits.checks.results.describe_machine(surroundings, is_durable);
-            }
-            ExtraEvent::Traces(traces) => self.commits.checks.results.note_traces(traces),
             ExtraEvent::DoubtNoted => self.commits.checks.results.doubt.note_written(),
             ExtraEvent::AskOnlyRepeats(reply) => {
                 let sessions = &self.commits.sessions;

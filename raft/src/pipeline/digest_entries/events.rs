@@ -12,7 +12,6 @@ use protocol::internal::brakes::Brakes;
 use protocol::internal::lineage::Change;
 use protocol::internal::lineage::{Lineage, Succession};
 use protocol::machine::agenda::{Agenda, Position};
-use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::Listing;
 use protocol::machine::versions::Version;
 use tokio::sync::{oneshot, watch};
@@ -254,11 +253,6 @@ pub enum ExtraEvent {
     ClockStep(oneshot::Sender<Option<String>>),
     /// Asks what a rollout must wait for at this node.
     Rollout(oneshot::Sender<Option<String>>),
-    /// The surroundings of the state machine that attaches next, and whether its state is durable.
-    /// This and `Traces` are for a link that tells no details with its events, as that of a simulation.
-    Machine(Arc<Surroundings>, bool),
-    /// They must come before the results of their entries.
-    Traces(Vec<protocol::machine::calls::Trace>),
     /// The data directory says that the state is doubtful.
     DoubtNoted,
     /// Asks whether the tables can follow the log without their program. `None` before results begin.

@@ -61,7 +61,7 @@ fn has_old_time(column: &Column, is_of_model: bool) -> String {
     )
 }
 
-/// The migration, with a line for each column. It leaves the other values of a column as they are.
+/// The migration, with a line for each column. It changes only the times with six digits after the seconds.
 impl fmt::Display for OldTimes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (table, column) in self.0.iter().take(MAX_CONVERTED) {

@@ -1,8 +1,7 @@
 //! Says what to write in place of SQL from other databases.
 //!
 //! Most of it is an error, whose text gets the advice. What SQLite takes in silence, and gives another
-//! meaning, is only a warning: released programs may have it, and so do the migrations of applications for SQLite.
-//! With the edition, a new migration that has such a warning is refused.
+//! meaning, is refused in a new migration. Elsewhere it is a warning, because an entry must keep its result.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;

@@ -342,7 +342,7 @@ impl Simulation<'_> {
     }
 }
 
-/// These tables have level 12 from their first entry on.
+/// In new tables, the id of each effect ends with the id that its receiver gets.
 fn id_for_receiver(effect: &Effect) -> &str {
     effect.id.rsplit('-').next().unwrap_or_default()
 }
