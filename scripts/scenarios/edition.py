@@ -170,7 +170,8 @@ class Bills:
 
 def by_the_changelog(bills: Bills, present: Release) -> None:
     page = (REPOSITORY / "docs/reference/editions.md").read_text()
-    bills.name_edition(re.sub(r"\bat\b", "due", updates_in(page)))
+    (migration,) = re.findall(r"(?s)```sql\n(.*?)```", page)
+    bills.name_edition(re.sub(r"\bat\b", "due", migration))
     bills.upgrade()
 
     for node in bills.cluster.nodes:
