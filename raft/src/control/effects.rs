@@ -193,7 +193,10 @@ impl Effects {
     /// The outcome of this effect is in the log. Within this term, that entry cannot be lost.
     pub(super) fn note_written(&mut self, position: Position, entry: Index) {
         self.remove(position);
-        self.written.insert(position, entry);
+
+        // The program would get the outcome twice.
+        let earlier = self.written.insert(position, entry);
+        assert_eq!(earlier, None, "the outcome of {position:?} is written once");
     }
 
     pub(super) fn note_applied(&mut self, applied: Index) {
@@ -298,20 +301,25 @@ impl Effects {
     pub(super) fn start(&mut self, now_ms: u64) -> Vec<(Position, u32)> {
         let due = self.due(now_ms);
         let start = |position| {
-            let name = &self.waiting.get(&position)?.summary.name;
+            // Either would let the receiver get the effect twice, although no leader has failed.
+            assert!(!self.running.contains_key(&position), "{position:?} is running already");
+            assert!(!self.has_outcome(position), "{position:?} has ended already");
+
+            let name =
+                &self.waiting.get(&position).expect("only a waiting one is due").summary.name;
             if let Some(Pace { interval_us: interval_us @ 1.., .. }) = self.pace(name) {
                 let next_us = self.next_start_us(name, now_ms).saturating_add(interval_us);
                 self.next_start_us.insert(name.clone(), next_us);
             }
-            let tracked = self.waiting.get_mut(&position)?;
-            let queue = self.queues.get_mut(&tracked.summary.name)?;
+            let tracked = self.waiting.get_mut(&position).expect("it was found above");
+            let queue = self.queues.get_mut(&tracked.summary.name).expect("it was due in a queue");
             queue.idle.remove(&(tracked.due_ms, position));
             (queue.running, tracked.attempts) =
                 (queue.running + 1, tracked.attempts.saturating_add(1));
             self.running.insert(position, now_ms);
-            Some((position, tracked.attempts))
+            (position, tracked.attempts)
         };
-        due.into_iter().filter_map(start).collect()
+        due.into_iter().map(start).collect()
     }
 
     pub(super) fn end(&mut self, position: Position, attempt: Attempt, now_ms: u64) {

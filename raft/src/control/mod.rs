@@ -119,6 +119,9 @@ impl Controllers {
         if self.awaits_begin {
             begin::run(view, &mut actions);
         }
+
+        // The controllers of a follower run, too, but what they want must not pass the proposer.
+        assert!(actions.propose.is_empty() || view.leads(), "only the leader writes entries");
         actions
     }
 

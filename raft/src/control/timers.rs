@@ -276,6 +276,8 @@ impl Timers {
         let running = self.effects.running();
         let collects = std::mem::take(&mut self.may_have_ends) && !running.is_empty();
         let start = if may_start { self.effects.start(now_ms) } else { Vec::new() };
+        // An effect cannot be taken back, so the gates of `run` and of `confirm_leadership` must both have held.
+        assert!(start.is_empty() || view.leads() && !self.is_stopped, "no effect may start");
         if has_news || self.is_listing || collects || !start.is_empty() {
             let list_from = self.is_listing.then_some(self.list_from);
             actions.review = Some(Review { list_from, start, running });

@@ -307,13 +307,26 @@ impl Sessions {
 
     /// Processes a committed command. Call it once for each command, in log order.
     pub fn fold(&mut self, index: Index, command: &Command) -> Verdict {
+        // The table already has the effects of all later entries, so its verdict would differ from that of the other nodes.
+        assert!(index >= self.last_index(), "entry {index} is folded out of order");
         self.advance(index);
+
         let verdict = self.judge(index, command);
         if let Verdict::Quarantined(entry) = verdict {
             self.table.skipped.insert(entry);
         } else if command.kind == Kind::Apply && verdict != Verdict::Apply {
             self.table.skipped.insert(index);
         }
+
+        // A node that restores this table builds both indexes anew. If ours differed, the nodes would evict or expire
+        // different sessions, and then disagree on which command is a duplicate.
+        let sessions = self.table.open.len();
+        assert_eq!(self.by_eviction_order.len(), sessions, "each session can be evicted");
+        assert_eq!(self.deadlines.len(), sessions, "each session has one deadline");
+
+        // No node would decode a snapshot beyond these limits.
+        assert!(sessions <= MAX_SESSIONS, "{sessions} sessions are open");
+        assert!(self.remembered <= MAX_REMEMBERED_COMMANDS, "too many commands are remembered");
         verdict
     }
 
@@ -541,6 +554,8 @@ impl Sessions {
         }
         let ttl_ms = granted_ttl_ms(command.asked_ttl_ms());
         let number = session_id(command.session, index);
+        // An entry without a nonce has its index as the id, and a snapshot can claim any id.
+        self.remove(number);
         self.enter(number, Arc::new(Session::open(index, self.table.time_ms, ttl_ms)));
     }
 
@@ -628,6 +643,10 @@ impl Sessions {
             while self.remembered > MAX_REMEMBERED_COMMANDS {
                 self.evict_least_recently_used();
             }
+
+            // Otherwise a retry would be applied again, or would get the answer of another entry.
+            let command_id = CommandId { session: command.session, sequence: command.sequence };
+            assert_eq!(self.place(command_id), Some(index), "an applied command is remembered");
         }
         verdict
     }

@@ -69,6 +69,9 @@ impl Resolution {
     }
 
     pub(crate) fn fold(&mut self, index: Index, part: &ResultPart) {
+        // Folded a second time, a result that has counted would become void.
+        assert!(index > self.changed_at, "result entry {index} is folded out of order");
+
         if part.has_more {
             return;
         } else if Index(part.seen) < self.changed_at {

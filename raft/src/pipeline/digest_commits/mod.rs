@@ -237,6 +237,9 @@ impl DigestCommits {
                 self.answer(index, waiting, answer);
             }
         }
+        if is_new {
+            self.once.runner.note_judged(&self.sessions, entry.id);
+        }
         self.checks.results.note_taken(entry.id.term);
         if let Some(Tagged::Results(mark)) = tagged {
             self.check(|checks, view| checks.results.take_mark(view, entry.id, mark, is_new));

@@ -527,6 +527,8 @@ impl<'a, M: Manner> Step<'a, M> {
             return Ok(end);
         }
         let Tables { sql, cluster, limit, storage, .. } = &*self.tables;
+        // Outside of a transaction, the release of this savepoint would commit the run.
+        assert!(!sql.db.is_autocommit(), "{} runs within the transaction of its batch", run.name);
         sql.order("SAVEPOINT run")?;
         sql.journal.borrow_mut().iter_mut().for_each(Journal::begin_run);
         let mut answers = Answers::new(sql, run, *cluster, *limit);

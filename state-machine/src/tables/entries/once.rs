@@ -103,9 +103,15 @@ impl Tables {
             });
         }
         ran.deeds = once.deeds;
+        // Each copy would otherwise repeat other writes than the leader commits.
+        assert_eq!(ran.runs.len(), once.done.writes.len(), "each result has its writes");
+
         if terms.wants_deeds {
             self.undo().map_err(failure("undoing a batch"))?;
         } else {
+            // If its transaction had ended, the leader would have rows that the log may never get.
+            let is_open = !self.sql.db.is_autocommit();
+            assert!(is_open || ran.setback.is_some(), "a run stays uncommitted");
             self.uncommitted = Some(once.done);
         }
         Ok((ran, once.broken))
@@ -137,6 +143,9 @@ impl Once<'_> {
         if tables.uncommitted.is_some() {
             tables.undo()?;
         }
+        // A run must see only committed rows, because each copy repeats its writes on those.
+        assert!(tables.sql.db.is_autocommit(), "an earlier run is still open");
+
         tables.follow_level();
         tables.sql.order("BEGIN IMMEDIATE")?;
         if self.terms.free_bytes.is_some() {
@@ -167,7 +176,10 @@ impl Once<'_> {
     ) -> Result<orders::Run, Stop> {
         let time_ms = entry.header.time_ms;
         self.last_run = None;
-        tables.sql.journal.replace(Some(Journal::new(time_ms, tables.level)));
+        // Its statements would be in the leader's transaction, but in no result entry.
+        let unfinished = tables.sql.journal.replace(Some(Journal::new(time_ms, tables.level)));
+        assert!(unfinished.is_none(), "the journal of the entry before {index} is still open");
+
         if tables.proofs.is_other_version && tables.may_call_program() {
             self.prove(tables, index, time_ms)?;
             plans.wake_at_ms = work::next_due(&tables.sql)?;

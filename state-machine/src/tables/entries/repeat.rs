@@ -108,6 +108,11 @@ impl From<rusqlite::Error> for Unrepeated {
 impl Tables {
     /// Applies all entries of the repetition, or none.
     pub(crate) fn repeat(&mut self, repetition: &Repetition) -> Result<Repeated, MachineError> {
+        // The host has refused any other order. Here it would apply writes twice, or leave some out.
+        assert_eq!(repetition.first_index, self.applied.index + 1, "entries are applied in order");
+        // Only the leader's run notes statements, and it has ended.
+        assert!(self.sql.journal.borrow().is_none(), "no entry is running");
+
         let mut repetition = Cow::Borrowed(repetition);
         let differs_at = loop {
             let Err(error) = self.commit(&repetition) else { break None };
@@ -128,6 +133,10 @@ impl Tables {
             tracing::error!("{error}, so they are left out");
             repetition.to_mut().writes.retain(|it| it.index != entry);
         };
+        // Snapshots and queries follow the answer, and must find what it says is applied.
+        assert!(self.sql.db.is_autocommit(), "a repetition is committed or undone");
+        assert!(self.uncommitted.is_none(), "no run outlives a repetition");
+
         // The last step of an import, and the search for old times, can take as long as a migration.
         let imports = self.edited_ms.is_some_and(|at| self.time_ms.abs_diff(at) < import::IDLE_MS);
         let is_slow = self.is_behind || self.proofs.is_due || imports || !self.is_admitted();

@@ -65,6 +65,9 @@ impl Once {
         if first > situation.sessions.last_index() && applied != first.prev() {
             return None;
         }
+        // A command must see the writes of all earlier ones, and must not run on top of its own.
+        assert_eq!(first, applied.next(), "a run begins at the next entry of the tables");
+
         let entries = entries(first);
         self.runner.begin(situation, &entries).inspect(|_| self.ordered_at = situation.now)
     }

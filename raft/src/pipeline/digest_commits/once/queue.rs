@@ -65,6 +65,11 @@ impl Queue {
         command: Option<&Command>,
         part: Option<&ResultPart>,
     ) {
+        // Whether the entry is a duplicate, and whether a result counts, is known only after the session table has judged it.
+        assert!(id.index <= sessions.last_index(), "entry {} is not judged yet", id.index);
+        // A repetition names only its first and its last entry, so the tables would not notice a gap between them.
+        assert!(self.last().is_none_or(|last| id.index == last.next()), "the queue has a gap");
+
         let waits = sessions.needs_result(id.index, command);
         let command_id =
             command.filter(|_| waits).and_then(|it| CommandId::new(it.session, it.sequence));
@@ -95,7 +100,12 @@ impl Queue {
     /// Lets a quarantined entry pass.
     pub(in super::super) fn skip(&mut self, entry: Index) {
         if let Ok(place) = self.entries.binary_search_by_key(&entry, |it| it.id.index) {
-            (self.entries[place].state, self.entries[place].command_id) = (State::Passes, None);
+            let queued = &mut self.entries[place];
+            // Another copy may have applied that result, and a client may have its answer.
+            assert!(!matches!(queued.state, State::Ran(..)), "entry {entry} has its result");
+
+            queued.state = State::Passes;
+            queued.command_id = None;
             self.advance();
         }
     }
@@ -149,19 +159,28 @@ impl Queue {
             (self.ready, self.ready_bytes, bytes) =
                 (self.ready - 1, self.ready_bytes - weight, bytes + weight);
             sent.push(Sent { id, command_id: entry.command_id, is_command: false, refusal: None });
-            results.push(if let State::Ran(run, may_differ) = entry.state {
-                let result = run.result();
-                writes.push(EntryWrites { index: run.index, writes: run.writes, may_differ });
-                result
-            } else {
-                CommandResult::Skipped
+            results.push(match entry.state {
+                State::Ran(run, may_differ) => {
+                    assert_eq!(run.index, id.index.0, "a client gets the result of its own entry");
+                    let result = run.result();
+                    writes.push(EntryWrites { index: run.index, writes: run.writes, may_differ });
+                    result
+                }
+                State::Passes => CommandResult::Skipped,
+                // This copy would count the command as applied, and never get its writes.
+                State::Waits => unreachable!("entry {} is repeated without a result", id.index),
             });
             if stop == Some(id.index) {
                 break;
             }
         }
+        // Bytes that were never given back would shrink the room, until the stage took no entry at all.
+        assert!(self.ready > 0 || self.ready_bytes == 0, "an empty queue has no weight");
+
         let (first_index, last) = (sent.first()?.id.index.0, sent.last()?.id);
         let (last_index, last_term) = (last.index.0, last.term.0);
+        // An answer does not name its repetition, so it would be given to the callers of the other one.
+        assert!(!self.is_repeating(), "only one repetition is in flight");
         self.results = Some(results);
         let level = sessions.level_at(last.index).into();
         Some((sent, Repetition { first_index, last_index, last_term, level, writes }))

@@ -21,7 +21,7 @@ use protocol::machine::entries::{EntryBlobBuilder, EntryHeader};
 
 use super::queue::Queue;
 use crate::command::{Command, ResultPart};
-use crate::consensus::{Entry, Index, Payload, Term};
+use crate::consensus::{Entry, Index, LogId, Payload, Term};
 use crate::session::Sessions;
 
 /// Size at which a batch is closed.
@@ -61,6 +61,8 @@ pub(in crate::pipeline) struct Runner {
     hopes_for_successor: bool,
     /// Before this tick, it hopes for none.
     stays_until: u64,
+    /// The newest entry that has run early.
+    early: Option<LogId>,
 }
 
 #[derive(Debug, Default)]
@@ -70,8 +72,8 @@ enum State {
     /// The program has a batch. This node had seen the log up to `seen`. An early run has the term of its entry.
     /// `function` is a hash of the name of its first command.
     Running { seen: Index, early_in: Option<Term>, function: u32 },
-    /// The payloads that the core has not taken yet.
-    Appending(VecDeque<Bytes>),
+    /// The payloads that the core has not taken yet, from a run that has seen the log up to `seen`.
+    Appending { seen: Index, payloads: VecDeque<Bytes> },
     /// The last part is at this index.
     Committing { at: Index, since: u64 },
 }
@@ -142,11 +144,21 @@ impl Runner {
         situation: &Situation<'_>,
         entries: &[Entry],
     ) -> Option<Order> {
+        // The tables have one transaction, so a second run would undo the first one while its result is on its way.
+        assert!(matches!(self.state, State::Idle), "one batch is under way at a time");
+        assert!(situation.leads_in.is_some(), "only the leader runs the program");
+
         let (sessions, first) = (situation.sessions, entries.first()?.id.index);
         let early_in = (first > sessions.last_index()).then_some(entries[0].id.term);
         if early_in.is_some() && !may_run_early(sessions, &entries[0]) {
             return None;
         }
+        if early_in.is_some() {
+            // The result is committed only with this very entry if both are of one term.
+            assert_eq!(early_in, situation.leads_in, "only an entry of this leader runs early");
+            self.early = Some(entries[0].id);
+        }
+
         let mut blob = EntryBlobBuilder::new();
         let mut runs = 0;
         // An entry of an earlier level runs by the present rules. Nobody has its answer, and its writes name their level.
@@ -224,19 +236,31 @@ impl Runner {
                 if is_for_good { MIGRATION_PAUSE } else { self.hopes_for_successor.into() };
             self.paused_until = now + timeouts * timeout_ticks;
         }
-        self.state = State::Appending(ResultPart::payloads(seen, ran).into());
+        self.state = State::Appending { seen, payloads: ResultPart::payloads(seen, ran).into() };
+    }
+
+    /// Call it when the session table has judged a new entry.
+    pub(in super::super) fn note_judged(&self, sessions: &Sessions, id: LogId) {
+        // The program has run it because the session table had foreseen that it is no duplicate.
+        let has_run_early = self.early == Some(id);
+        assert!(!(has_run_early && sessions.skips(id.index)), "entry {} has run twice", id.index);
     }
 
     /// Returns the next entry for the log. Call [`Self::appended`] if the core takes it.
     pub(in crate::pipeline) fn next_payload(&self) -> Option<Bytes> {
-        if let State::Appending(payloads) = &self.state { payloads.front().cloned() } else { None }
+        let State::Appending { payloads, .. } = &self.state else { return None };
+        payloads.front().cloned()
     }
 
     pub(in crate::pipeline) fn appended(&mut self, at: Index, now: u64) {
-        if let State::Appending(payloads) = &mut self.state
-            && payloads.pop_front().is_some()
-            && payloads.is_empty()
-        {
+        let State::Appending { seen, payloads } = &mut self.state else {
+            unreachable!("only a payload of the runner is appended")
+        };
+        // Otherwise the log has lost entries that the run has seen, and the result would count for their replacements.
+        assert!(at > *seen, "result entry {at} follows all that its run has seen");
+
+        payloads.pop_front();
+        if payloads.is_empty() {
             self.state = State::Committing { at, since: now };
         }
     }
