@@ -26,13 +26,7 @@ const LAYERS: [(&str, &str); 9] = [
         "backoff endpoint_selector error options quarantine session link retry_rules connections \
          retry renewal client operation kv changes recent endpoints bench lib command main",
     ),
-    (
-        "state-machine",
-        "checksum crash_point executable files mutex replaced machine runs_once attachment any_machine mishaps host \
-         worker kv register server settings tables versions program with_tables own_state \
-         any_program repair daemon_error directory_lock trials daemon process \
-         test_support lib main",
-    ),
+    ("state-machine", "os machine kv server tables programs daemon test_support lib main"),
     ("checked-pages", "page wal pages savepoints vfs lib"),
     (
         "bucket",
@@ -49,6 +43,13 @@ const ROOMS_OF_API: &str = "client_access connection_limits inbound identity lim
 /// The rooms of `state-machine/src/tables`, from the ground to the top.
 const ROOMS_OF_TABLES: &str =
     "sql import schema work reads storage entries=old_levels tools sources";
+
+/// The rooms of the other folders in `state-machine/src`, from the ground to the top.
+const ROOMS_OF_STATE_MACHINE: [(&str, &str); 3] = [
+    ("server", "host worker rpc"),
+    ("programs", "versions subprocess with_tables own_state any"),
+    ("daemon", "settings repair error directory_lock trials runner entry_points"),
+];
 
 /// For each module, those that it names. A module is its path without `.rs`.
 type Imports = BTreeMap<PathBuf, BTreeSet<PathBuf>>;
@@ -198,6 +199,14 @@ fn no_room_of_the_tables_imports_from_a_higher_one() {
         .into_iter()
         .filter(|(it, named)| it.starts_with(&tables) && named.contains(&tables));
     assert_eq!(around.map(|(module, _)| module).collect::<Vec<_>>(), Vec::<PathBuf>::new());
+}
+
+#[test]
+fn no_room_of_the_state_machine_imports_from_a_higher_one() {
+    let root = sources_of("state-machine");
+    for (folder, rooms) in ROOMS_OF_STATE_MACHINE {
+        assert_eq!(upward_within(&root, &root.join(folder), rooms), [""; 0], "{folder}");
+    }
 }
 
 #[test]

@@ -39,12 +39,16 @@ const OWN_LIMITS: [(&str, &str, Size); 13] = [
     ("Swim", "member/src/swim/mod.rs", Size { methods: 70, ..USUAL }),
     ("Batch", "state-machine/src/kv/batch.rs", Size { methods: 78, ..USUAL }),
     // Each program in Rust sees all of these methods.
-    ("Machine", "state-machine/src/machine.rs", Size { methods: 42, ..USUAL }),
+    ("Machine", "state-machine/src/machine/mod.rs", Size { methods: 42, ..USUAL }),
     // These are lists of independent values, with hardly a method.
     ("Settings", "raft/src/settings.rs", Size { fields: 60, methods: 10 }),
     ("Config", "raft/src/settings/checks.rs", Size { fields: 50, methods: 13 }),
     ("Metrics", "raft/src/counters.rs", Size { fields: 40, methods: 10 }),
-    ("Answer", "state-machine/src/program/message.rs", Size { fields: 40, methods: 20 }),
+    (
+        "Answer",
+        "state-machine/src/programs/subprocess/message.rs",
+        Size { fields: 40, methods: 20 },
+    ),
 ];
 
 /// Connections. A function that borrows one sends requests through it, as it would write to a file, and adds no job to it.

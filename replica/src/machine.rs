@@ -9,7 +9,7 @@ use protocol::compat::Worded;
 use protocol::machine::calls::Trace;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::{self as contract, LogId, ValidationResult};
-use state_machine::attachment::Attachment;
+use state_machine::machine::attachment::Attachment;
 use state_machine::machine::{
     Agenda, Attempt, CommandResult, Comparable, Effect, Entry, Listed, Machine, MachineError,
     Position, RestoreFailure,

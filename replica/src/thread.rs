@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use raft::process::{RunError, RunMode, Running, STOP_TIMEOUT, effects_grace};
 use raft::settings::Config;
+use state_machine::daemon::settings::ProcessConfig;
 use state_machine::daemon::{self, DaemonError};
 use state_machine::machine::Machine;
-use state_machine::settings::ProcessConfig;
-use state_machine::worker::SyncPolicy;
+use state_machine::server::worker::SyncPolicy;
 use tokio::runtime;
 use tokio::sync::{broadcast, oneshot, watch};
 use tokio::time::timeout;

@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 
 use protocol::machine::entries::Entry;
 use state_machine::Program;
-use state_machine::attachment::Attachment;
 use state_machine::machine::Machine;
-use state_machine::program::{CommandLine, Launcher, SOCKET_VARIABLE, SocketLauncher};
+use state_machine::machine::attachment::Attachment;
+use state_machine::programs::subprocess::{CommandLine, Launcher, SOCKET_VARIABLE, SocketLauncher};
 
 #[path = "../examples/counter.rs"]
 #[allow(unreachable_pub, reason = "it is a program of its own")]

@@ -12,9 +12,9 @@ use protocol::machine::{
     RestoreError, WriteRestore,
 };
 
-use crate::attachment::MemoryAttachment;
-use crate::host::Host;
+use crate::machine::attachment::MemoryAttachment;
 use crate::machine::{LogId, Machine, MachineError, RestoreFailure};
+use crate::server::host::Host;
 
 pub(crate) const CLUSTER: u128 = 77;
 pub(crate) const NODE: u64 = 5;

@@ -36,7 +36,7 @@ pub(crate) fn processes() -> [Command; 3] {
     [
         raft::settings::Settings::command(),
         member::settings::Flags::command(),
-        state_machine::settings::Flags::command(),
+        state_machine::daemon::settings::Flags::command(),
     ]
 }
 

@@ -17,7 +17,7 @@ use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use raft::wal::{Disk, RealDisk};
 use raft_client::Endpoint;
 use serde::{Deserialize, Serialize};
-use state_machine::executable;
+use state_machine::os::executable;
 use state_machine::{EXECUTABLE_VARIABLE, KEEPER_VARIABLE, LOAD_VARIABLE};
 
 use crate::os::error::usage;

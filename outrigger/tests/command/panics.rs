@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use state_machine::daemon::run_machine;
-use state_machine::settings::ProcessConfig;
+use state_machine::daemon::settings::ProcessConfig;
+use state_machine::server::worker::SyncPolicy;
 use state_machine::state::{Context, InMemory, Outcome, State};
-use state_machine::worker::SyncPolicy;
 
 use crate::harness::cluster::Cluster;
 

@@ -9,10 +9,10 @@ use protocol::machine::{
     Apply, Attach, BeginRestore, BeginSnapshot, CONTRACT_VERSION, FinishRestore, Notice, Notify,
     Query, ReadSnapshot, StateMachineServiceRequest as Request, Validate, WriteRestore,
 };
-use state_machine::attachment::MemoryAttachment;
-use state_machine::host::Host;
 use state_machine::kv::{Kv, MemoryEngine};
+use state_machine::machine::attachment::MemoryAttachment;
 use state_machine::machine::{LogId, Machine};
+use state_machine::server::host::Host;
 use tarpc::ClientMessage;
 
 use super::FIX_CHECKSUMS;

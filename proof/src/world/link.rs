@@ -14,9 +14,9 @@ use raft::pipeline::digest_commits::{self, Detail, MachineCall, MachineEvent, Ma
 use raft::pipeline::digest_entries::ExtraEvent;
 use raft::pipeline::machine_link::SnapshotPieces;
 use rand::RngExt;
-use state_machine::attachment::Attachment;
-use state_machine::host::ApplyAnswers;
+use state_machine::machine::attachment::Attachment;
 use state_machine::machine::{Comparable, Machine, MachineError};
+use state_machine::server::host::ApplyAnswers;
 
 use super::World;
 use super::event::{Event, LinkEvent, MachineRequest, MachineWork, Part};

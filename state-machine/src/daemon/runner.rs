@@ -11,23 +11,23 @@ use protocol::machine::versions::Version;
 use tokio::sync::oneshot;
 
 use super::{DaemonError, run_machine, run_with_files};
-use crate::any_program::any_program;
-use crate::files::create_directory;
+use crate::daemon::settings::{ProcessConfig, ProgramConfig};
+use crate::daemon::trials::service::{Keeper, Starter, TrialEnd};
 use crate::machine::{Attachment, Machine, MachineError};
-use crate::program::effect_workers::EffectWorkers;
-use crate::program::instance::successor::Successor;
-use crate::program::lock::LOCK_FILE;
-use crate::program::process::CommandLine;
-use crate::program::shared_effects::SharedEffects;
-use crate::program::starts::Starts;
-use crate::program::upkeep::{Post, Upkeep};
-use crate::program::{Instance, Launcher, Open};
-use crate::settings::{ProcessConfig, ProgramConfig};
+use crate::os::files::create_directory;
+use crate::programs::any::any_program;
+use crate::programs::subprocess::effect_workers::EffectWorkers;
+use crate::programs::subprocess::instance::successor::Successor;
+use crate::programs::subprocess::lock::LOCK_FILE;
+use crate::programs::subprocess::process::CommandLine;
+use crate::programs::subprocess::shared_effects::SharedEffects;
+use crate::programs::subprocess::starts::Starts;
+use crate::programs::subprocess::upkeep::{Post, Upkeep};
+use crate::programs::subprocess::{Instance, Launcher, Open};
+use crate::programs::versions::VersionStore;
+use crate::programs::versions::choice::Choice;
+use crate::programs::with_tables::{QueryWorkers, Setup};
 use crate::tables;
-use crate::trials::service::{Keeper, Starter, TrialEnd};
-use crate::versions::VersionStore;
-use crate::versions::choice::Choice;
-use crate::with_tables::{QueryWorkers, Setup};
 
 /// A program that is only asked for its modules belongs to no cluster.
 const NO_OWNER: Attachment = Attachment { cluster: 1, node: 1, boot: 1 };

@@ -6,7 +6,7 @@ use std::process::Command as Process;
 
 use super::tests::{apply, dump, open};
 use super::*;
-use crate::crash_point::CRASH_POINT;
+use crate::os::crash_point::CRASH_POINT;
 
 /// Environment variable for the child process: its data directory.
 const DIRECTORY: &str = "STATE_MACHINE_CRASH_DIRECTORY";

@@ -11,7 +11,7 @@ use super::batch::{Batch, Stop};
 use super::engine::Engine;
 use super::execute::refused;
 use crate::machine::{CommandResult, MachineError};
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 
 impl<E: Engine> Kv<E> {
     pub(super) fn inquire(&self, inquiry: Inquiry) -> Result<CommandResult, MachineError> {

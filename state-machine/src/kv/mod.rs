@@ -47,9 +47,9 @@ use protocol::level::Level;
 use protocol::machine::entries::Entry;
 use protocol::machine::{CommandResult, ValidationResult};
 
-use crate::host::{MAX_ANSWER_BYTES, MAX_KEPT_BYTES, result_bytes};
+use crate::machine::limits::{MAX_ANSWER_BYTES, MAX_KEPT_BYTES, result_bytes};
 use crate::machine::{Agenda, LogId, Machine, MachineError, RestoreFailure};
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 use batch::Batch;
 pub use disk::DiskEngine;
 use dump::{DumpParser, DumpReader};

@@ -10,7 +10,7 @@ use super::history::MAX_HISTORY_BYTES;
 use super::history_tests::encoded;
 use super::tests::{dump, entries, open, restore};
 use super::*;
-use crate::crash_point::CRASH_POINT;
+use crate::os::crash_point::CRASH_POINT;
 
 /// Environment variable for the child process: its data directory.
 const DIRECTORY: &str = "STATE_MACHINE_CRASH_DIRECTORY";

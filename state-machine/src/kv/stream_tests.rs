@@ -5,7 +5,7 @@ use protocol::machine::snapshot::SnapshotReader;
 
 use super::tests::{apply, dump, open};
 use super::*;
-use crate::host::Host;
+use crate::server::host::Host;
 use crate::test_support::{attached, batch};
 
 type TestHost = Host<Kv<DiskEngine>, ()>;

@@ -57,5 +57,5 @@ pub use self::tools::logged::{Logged, PlannedEffect};
 pub(crate) use self::tools::simulation;
 pub(crate) use self::work::{
     Broken, EffectTerms, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run,
-    Said, even_null, long_result, numbers::Ending, request,
+    Said, even_null, long_result, numbers::Ending, replaced::Replaced, request,
 };

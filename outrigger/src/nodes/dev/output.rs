@@ -202,9 +202,9 @@ impl Node {
         } else if is("state_machine::daemon", "state machine stopped") {
             self.trials = self.trials.saturating_sub(1);
             self.is_replaying &= self.trials > 0;
-        } else if is("state_machine::trials::service", "the program's files have changed") {
+        } else if is("state_machine::daemon::trials::service", "the program's files have changed") {
             (self.first_start, self.trials, self.is_replaying) = (None, 0, false);
-        } else if is("state_machine::program::child", "program started") {
+        } else if is("state_machine::programs::subprocess::child", "program started") {
             self.starting += 1;
         } else if is_ready || ProgramLine::of(line) == Some(ProgramLine::Failed) {
             self.starting = self.starting.saturating_sub(1);
@@ -239,10 +239,10 @@ mod tests {
             };
             let text = format!("program: {what}");
             let event = match what {
-                "start" => "state_machine::program::child: program started pid=\"7\"",
+                "start" => "state_machine::programs::subprocess::child: program started pid=\"7\"",
                 "ready" => "state_machine::bindings::program: program ready name=\"shop\"",
                 "save" => {
-                    "state_machine::trials::service: the program's files have changed; starting"
+                    "state_machine::daemon::trials::service: the program's files have changed; starting"
                 }
                 "trial" => "state_machine::daemon: state machine opened path=node1/trial0/machine",
                 "end" => "state_machine::daemon: state machine stopped",

@@ -82,9 +82,9 @@ impl Config {
         (self.node.raft_port, self.etcd_port) = (Some(raft.raft_port), raft.etcd_port);
         self.add_process::<member::settings::Flags>(Program::Member)?;
         if self.node.programs.executable.is_none() {
-            self.add_process::<state_machine::settings::Flags>(Program::StateMachine)?;
+            self.add_process::<state_machine::daemon::settings::Flags>(Program::StateMachine)?;
         } else if let Err(error) =
-            self.add_process::<state_machine::settings::ProcessFlags>(Program::StateMachine)
+            self.add_process::<state_machine::daemon::settings::ProcessFlags>(Program::StateMachine)
             // The user's executable can have flags of its own.
             && self.node.programs.state_machine_flags.is_empty()
         {

@@ -16,9 +16,9 @@ use protocol::machine::entries::Entry;
 use protocol::machine::tables::Refusal;
 use protocol::machine::timers::Selection;
 use state_machine::WARNINGS_QUERY;
-use state_machine::any_machine::AnyMachine;
 use state_machine::machine::Machine as _;
-use state_machine::runs_once::RunsOnce;
+use state_machine::machine::any::AnyMachine;
+use state_machine::machine::runs_once::RunsOnce;
 use state_machine::tables::describe_writes;
 
 use super::trial::{Subject, Trial, log_of, shown};

@@ -14,10 +14,10 @@ use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::{CommandResult, LogId};
 use serde_json::Value;
 use state_machine::Program;
-use state_machine::any_machine::AnyMachine;
-use state_machine::attachment::Attachment;
+use state_machine::machine::any::AnyMachine;
+use state_machine::machine::attachment::Attachment;
 use state_machine::machine::{Event, Machine, MachineError, RestoreFailure};
-use state_machine::program::CommandLine;
+use state_machine::programs::subprocess::CommandLine;
 use state_machine::register::Register;
 use tempfile::TempDir;
 

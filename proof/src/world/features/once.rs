@@ -12,8 +12,8 @@ use protocol::machine::entries::EntryBlob;
 use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, Term};
 use rand::RngExt;
-use state_machine::host::orders::obey;
 use state_machine::machine::{Machine as _, MachineError};
+use state_machine::server::host::orders::obey;
 
 use super::super::World;
 use super::super::event::LinkEvent;

@@ -14,13 +14,13 @@ use protocol::machine::entries::Entry;
 use protocol::machine::failure::SWITCHING;
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
-use state_machine::any_machine::AnyMachine as Boxed;
-use state_machine::attachment::Attachment;
+use state_machine::machine::any::AnyMachine as Boxed;
+use state_machine::machine::attachment::Attachment;
+use state_machine::machine::runs_once::RunsOnce;
 use state_machine::machine::{
     Agenda, Attempt, Comparable, Effect, Listed, LogId, Machine, MachineError, Position,
     RestoreFailure,
 };
-use state_machine::runs_once::RunsOnce;
 use tokio::sync::watch;
 
 use super::{MachineDisk, Script, SharedState, Shelf, new_program, tables};

@@ -16,8 +16,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use rand::RngExt;
-use state_machine::attachment::{Attachment, AttachmentStore};
 use state_machine::kv::Changes;
+use state_machine::machine::attachment::{Attachment, AttachmentStore};
 use state_machine::machine::{LogId, MachineError};
 
 use super::super::random::{Rng, pick};

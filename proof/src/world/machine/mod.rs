@@ -15,11 +15,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::kv::command::{Command, decode_value};
 use protocol::machine::CommandResult;
-use state_machine::any_machine::AnyMachine as Boxed;
-use state_machine::attachment::Attachment;
-use state_machine::host::{Host, PinnedSnapshot};
 use state_machine::kv::Kv;
+use state_machine::machine::any::AnyMachine as Boxed;
+use state_machine::machine::attachment::Attachment;
 use state_machine::machine::{Comparable, Machine, MachineError};
+use state_machine::server::host::{Host, PinnedSnapshot};
 
 use self::any::AnyMachine;
 pub use self::disk::{MachineDisk, MachineFault};

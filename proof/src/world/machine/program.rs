@@ -11,10 +11,12 @@ use protocol::machine::versions::Version;
 use rand::RngExt;
 use serde_json::{Value, json};
 use state_machine::Program;
-use state_machine::any_machine::AnyMachine as Boxed;
-use state_machine::attachment::Attachment;
 use state_machine::machine::MachineError;
-use state_machine::program::{Answer, Conversation, Launcher, Message, Performer, ProgramError};
+use state_machine::machine::any::AnyMachine as Boxed;
+use state_machine::machine::attachment::Attachment;
+use state_machine::programs::subprocess::{
+    Answer, Conversation, Launcher, Message, Performer, ProgramError,
+};
 use tempfile::TempDir;
 
 use super::super::random::{Rng, pick};

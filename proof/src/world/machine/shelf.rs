@@ -1,5 +1,5 @@
 //! The versions of the program on one machine: its files, their copies, and which of them runs.
-//! Models `state_machine::versions`, which needs real files.
+//! Models `state_machine::programs::versions`, which needs real files.
 //!
 //! The number of a version is its [rule](crate::kv_program::refuses): each refuses other commands.
 

@@ -7,14 +7,14 @@ use protocol::machine::snapshot::SnapshotReader;
 use protocol::machine::versions::{Offer, Report, Version};
 use protocol::wire::Listener;
 use state_machine::Program;
-use state_machine::attachment::MemoryAttachment;
-use state_machine::host::Host;
 use state_machine::kv::{Kv, MemoryEngine};
 use state_machine::machine;
-use state_machine::program::CommandLine;
+use state_machine::machine::attachment::MemoryAttachment;
+use state_machine::programs::subprocess::CommandLine;
 use state_machine::register::Register;
-use state_machine::server;
-use state_machine::worker::{self, MachineHandle, SyncPolicy};
+use state_machine::server::host::Host;
+use state_machine::server::rpc;
+use state_machine::server::worker::{self, MachineHandle, SyncPolicy};
 use tokio::task::JoinHandle;
 
 use super::versions::{OwnFiles, VersionLink};
@@ -111,7 +111,7 @@ impl World {
         let (machine, _ended) = worker::spawn(host, policy).unwrap();
         let io = timeout(TIMEOUT, self.listener.accept()).await.unwrap().unwrap();
         self.machine = Some(machine.clone());
-        let service = server::Connection::new(machine);
+        let service = rpc::Connection::new(machine);
         let serving = tokio::spawn(async move { drop(contract::serve(io, true, service).await) });
         let attached = self.next().await;
         assert!(
@@ -239,7 +239,7 @@ async fn only_a_machine_that_announces_the_call_tells_its_agenda_with_a_batch() 
     let (machine, _ended) = worker::spawn(host, policy).unwrap();
     tokio::spawn(async move {
         let io = listener.accept().await.unwrap();
-        drop(contract::serve(io, true, server::Connection::new(machine)).await);
+        drop(contract::serve(io, true, rpc::Connection::new(machine)).await);
     });
     let connection = contract::connect(&Endpoint::Unix(socket), 1, 2, 3, TIMEOUT).await.unwrap();
     let client = connection.client.clone();
@@ -285,7 +285,7 @@ async fn only_a_machine_that_announces_the_call_tells_what_its_program_said_in_h
     let (machine, _ended) = worker::spawn(host, policy).unwrap();
     tokio::spawn(async move {
         let io = listener.accept().await.unwrap();
-        drop(contract::serve(io, true, server::Connection::new(machine)).await);
+        drop(contract::serve(io, true, rpc::Connection::new(machine)).await);
     });
     let connection = contract::connect(&Endpoint::Unix(socket), 1, 2, 3, TIMEOUT).await.unwrap();
     let attach = Attach { contract: CONTRACT_VERSION, cluster: 1, node: 2, boot: 3 };

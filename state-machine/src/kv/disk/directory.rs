@@ -5,8 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::checks::{damaged, read};
-use crate::files::replace_file;
 use crate::machine::MachineError;
+use crate::os::files::replace_file;
 
 const CURRENT: &str = "current";
 const STORE_PREFIX: &str = "store-";

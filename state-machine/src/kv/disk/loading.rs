@@ -7,9 +7,9 @@ use fjall::PersistMode;
 use super::flush::Flush;
 use super::overlay::Overlay;
 use super::store::Store;
-use crate::crash_point::crash_point;
 use crate::kv::engine::Pair;
 use crate::machine::{LogId, MachineError};
+use crate::os::crash_point::crash_point;
 
 /// Pairs are collected up to this size (8 MiB) and written as one table. This limits the memory.
 const LOAD_BYTES: usize = 8 << 20;

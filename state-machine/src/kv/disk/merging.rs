@@ -11,7 +11,7 @@ use fjall::compaction::Leveled;
 use fjall::{Database, Keyspace};
 use lsm_tree::AbstractTree;
 
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 
 /// New tables are merged when there are this many. With fjall's defaults, each 12 MiB of changes
 /// would rewrite up to 256 MiB.

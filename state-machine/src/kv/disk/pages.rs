@@ -17,14 +17,14 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::checks::damaged;
-use crate::crash_point::crash_point;
-use crate::files::{create_directory, sync_directory};
 use crate::kv::engine::{Changes, Pairs};
 use crate::kv::own;
 use crate::kv::reader::Span;
 use crate::kv::walk::interleaved;
 use crate::machine::MachineError;
-use crate::mutex::locked;
+use crate::os::crash_point::crash_point;
+use crate::os::files::{create_directory, sync_directory};
+use crate::os::mutex::locked;
 
 /// Fewer pages are not worth the syncs of a file. They go into fjall, like all other pairs.
 const MIN_FILE_BYTES: usize = 128 << 10;

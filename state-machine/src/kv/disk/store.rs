@@ -21,11 +21,11 @@ use super::large_batch::{self, Items};
 use super::merging::{self, EarlyMerges};
 use super::pages::{Pages, Pin};
 use super::position::{FORMAT_WITH_PAGES, FORMAT_WITH_STUBS, POSITION_KEY, Position};
-use crate::crash_point::crash_point;
 use crate::kv::engine::{Changes, Pair, Pairs};
 use crate::kv::reader::{Span, Values};
 use crate::kv::{own, stored};
 use crate::machine::{LogId, MachineError};
+use crate::os::crash_point::crash_point;
 
 const KEYSPACE: &str = "kv";
 const USER_PREFIX: u8 = 1;

@@ -21,8 +21,8 @@ use xxhash_rust::xxh3::Xxh3;
 
 use self::wake::Budget;
 use super::Tables;
+use crate::machine::mishaps::FAILURES_PER_ENTRY;
 use crate::machine::{Agenda, CommandResult, Entry, EntryKind, Event, Position};
-use crate::mishaps::FAILURES_PER_ENTRY;
 use crate::tables::old_levels::own_tables::{self, FirstRun};
 use crate::tables::schema::{editions, schedules};
 use crate::tables::sql::{CONSTRAINT, Failure, Journal, OwnTables, Secret, Semantics, Sql};

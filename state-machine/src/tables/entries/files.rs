@@ -8,8 +8,8 @@ use protocol::level::Level;
 use rusqlite::Connection;
 
 use super::{Admission, Tables};
-use crate::files::sync_directory;
 use crate::machine::{LogId, MachineError, RestoreFailure};
+use crate::os::files::sync_directory;
 use crate::tables::old_levels::pages;
 use crate::tables::schema::{editions, migrations};
 use crate::tables::sql::{Semantics, Sql, failure};

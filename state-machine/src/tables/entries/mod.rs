@@ -41,8 +41,8 @@ use super::storage::{OPENING, Storage, file};
 use super::work::numbers::Remembered;
 use super::work::origins::Paused;
 use super::work::{self, EffectTerms, given_up, workflows};
+use crate::machine::mishaps::Mishaps;
 use crate::machine::{Agenda, Callers, Effect, LogId, MachineError, Position};
-use crate::mishaps::Mishaps;
 
 /// The state of a program with tables. Only this writes to its file.
 pub(crate) struct Tables {

@@ -19,7 +19,7 @@ use serde_json::json;
 
 use super::Database;
 use super::wal::SHORT_QUERY;
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 use crate::tables::sql::amounts::{Rewritten, column_name};
 use crate::tables::sql::{
     Failure, Mode, Secret, Sql, advice, denial_of_joins, is_damage, rejected, values,

@@ -19,8 +19,8 @@ use tokio::sync::watch;
 pub(crate) use self::queries::{Reader, query_failed, unavailable};
 use super::sql::{Sql, live::Announcer};
 use super::work::numbers::Numbers;
-use crate::mutex::locked;
-use crate::runs_once::Observed;
+use crate::machine::runs_once::Observed;
+use crate::os::mutex::locked;
 
 /// The file, for other threads.
 #[derive(Debug, Default)]

@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::wal::SHORT_QUERY;
 use super::{Database, cursors};
 use crate::machine::CommandResult;
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 use crate::tables::schema::{Declaration, openapi, schedules};
 use crate::tables::sql::{Failure, Mode, Sql, Words, is_damage};
 use crate::tables::work::numbers::micros;

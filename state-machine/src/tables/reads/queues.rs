@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use protocol::{internal::functions::Kind, wall_clock_ms};
 
 use super::Database;
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 use crate::tables::{sql::Sql, work::numbers::Queues};
 
 /// To count the queues reads all their rows. So the result is used this many times as long as that has taken.

@@ -10,7 +10,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::Database;
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 use crate::tables::sql::{CHECKPOINT_PAGES, FILE, Sql, free_bytes};
 
 /// From this size of the WAL on (256 MiB), queries leave a gap.

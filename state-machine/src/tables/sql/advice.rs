@@ -10,7 +10,7 @@ use protocol::machine::failure::one_line;
 
 use super::amounts::traps_in;
 use super::tokens::{Kind, Token, code, has_word, statements};
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 
 /// Tokens that follow each other, with `|` between alternatives; and what to write.
 const FOR_ERRORS: [(&str, &str); 23] = [

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use rusqlite::InterruptHandle;
 
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 
 /// Each statement gets this long, so that a pause of the machine fails no short one. The alarm is
 /// repeated as often, because SQLite forgets an interrupt when it begins a statement.

@@ -19,7 +19,7 @@ pub(super) use self::decimal::is_number;
 use super::guard::{Guard, Mode};
 use super::old_levels::Semantics;
 use super::values::MAX_VALUE_BYTES;
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 
 /// The statements for calls with fewer arguments are written only once.
 const USUAL_ARGUMENTS: usize = 8;

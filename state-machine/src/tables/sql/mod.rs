@@ -63,7 +63,7 @@ pub(super) use self::writes::{
 };
 pub(super) use self::{live::Words, searches::Content, searches::content_of};
 use crate::machine::MachineError;
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 
 /// The kinds of [`Failure::Rejected`] that a program can tell apart.
 pub(super) const CONSTRAINT: &str = "ConstraintFailed";

@@ -13,7 +13,7 @@ use std::thread::{Builder, JoinHandle};
 use rusqlite::hooks::Wal;
 
 use crate::machine::MachineError;
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 use crate::tables::reads::Database;
 use crate::tables::reads::wal::{Copied, copy};
 use crate::tables::sql::{CHECKPOINT_PAGES, Sql, failure};

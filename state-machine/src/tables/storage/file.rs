@@ -13,8 +13,8 @@ use rusqlite::Connection;
 
 use super::OPENING;
 use super::vacuum::{TEMPORARY, remove_temporary};
-use crate::files::{create_directory, sync_directory};
 use crate::machine::{LogId, MachineError};
+use crate::os::files::{create_directory, sync_directory};
 use crate::tables::sql::{FILE, Sql, failure};
 
 /// The formats, as `user_version`. The second has the same tables, and a checksum in each page.

@@ -34,7 +34,7 @@ use self::{syncs::Syncer, watch::Watch};
 use super::reads::Database;
 use super::sql::{Sql, failure};
 use crate::machine::MachineError;
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 
 pub(super) const OPENING: &str = "opening the tables";
 

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::Builder;
 
 use crate::machine::MachineError;
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 use crate::tables::sql::disk::FILE;
 
 pub(super) const DOING: &str = "syncing the tables";

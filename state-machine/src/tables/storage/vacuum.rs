@@ -19,7 +19,7 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use super::checksum;
 use crate::machine::MachineError;
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 use crate::tables::reads::Database;
 use crate::tables::sql::{Sql, failure, searches};
 

@@ -6,7 +6,7 @@ use protocol::internal::live::{Reading, WATCHED, WORKFLOWS};
 
 use super::running_once::{commit, commit_on_all, copy, run};
 use super::*;
-use crate::runs_once::Observed;
+use crate::machine::runs_once::Observed;
 
 const SHOP: &str = "
     CREATE TABLE Items (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT);

@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 
 use super::*;
-use crate::mutex::locked;
+use crate::os::mutex::locked;
 
 /// Bytes that this thread has written.
 fn written_bytes() -> u64 {

@@ -12,6 +12,7 @@
 //! | `origins` | the version that has begun some work |
 //! | `given_up` | the effects that have failed at their last try |
 //! | `numbers`, `stopwatch` | the calls and failures of each function; the slowest statement of a slow call |
+//! | `replaced` | how often the processes of the program were replaced for a leak |
 
 mod causes;
 pub(super) mod edits;
@@ -22,6 +23,7 @@ pub(super) mod leaps;
 pub(super) mod numbers;
 pub(super) mod origins;
 pub(super) mod pauses;
+pub(super) mod replaced;
 mod run;
 mod same_json;
 mod stopwatch;

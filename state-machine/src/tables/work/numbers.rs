@@ -16,9 +16,9 @@ use protocol::machine::tables::is_name;
 use protocol::wall_clock_ms;
 
 use crate::machine::Position;
-use crate::mutex::locked;
-use crate::replaced::Replaced;
+use crate::os::mutex::locked;
 use crate::tables::schema::Declaration;
+use crate::tables::work::replaced::Replaced;
 
 /// A program can make up the names of its timers. Further names of a kind share [`OTHERS`].
 const MAX_NAMES_OF_KIND: usize = 250;
