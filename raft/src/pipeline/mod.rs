@@ -16,18 +16,22 @@
 //! 2. `run_second_stage`: committed entries, for the
 //!    state machine, and its results, for the callers. The disk is already writing meanwhile.
 //!
+//! A command of a program with tables passes `execution` between its commit and its apply. There the leader runs it once.
+//!
 //! What watches the cluster and decides is in `control`. What judges this node's copy is in `checks`.
 
 pub mod backlog;
 pub mod digest_commits;
 pub mod digest_entries;
 pub mod entries;
+mod execution;
 pub mod leadership_transfer;
 mod levels;
 pub mod local_snapshots;
 pub mod machine_link;
 mod outbox;
 pub mod pending;
+mod prepared;
 pub mod snapshot_capture;
 
 use protocol::client::{Answer, Outcome, QueryError, SubmitError};

@@ -1,14 +1,12 @@
-//! Uses the session table to decide how callers are answered, and what the state machine gets.
+//! Uses the session table to decide how callers are answered.
 
 use bytes::Bytes;
 use protocol::client::{Outcome, SubmitError};
-use protocol::level::Level;
 use protocol::machine::CommandResult;
-use protocol::machine::entries::{EntryHeader, EntryKind};
 
 use super::super::SubmitOutcome;
 use crate::command::{Command, Kind};
-use crate::consensus::{Index, LogId, Term};
+use crate::consensus::Index;
 use crate::session::{CommandId, Sessions, Verdict, checksum, skipped_outcome};
 
 /// How the caller of a committed entry is answered.
@@ -29,22 +27,6 @@ pub(super) struct Source {
     pub(super) first: Index,
     /// Identifies the command in the session table; `None` without a session.
     pub(super) command_id: Option<CommandId>,
-}
-
-/// An entry, ready for the state machine.
-#[derive(Debug)]
-pub(super) struct Prepared {
-    pub(super) id: LogId,
-    pub(super) header: EntryHeader,
-    pub(super) command: Bytes,
-    /// Replaces the state machine's result.
-    pub(super) refusal: Option<String>,
-    /// The level whose rules apply; 0 if the state machine has no such rules.
-    pub(super) level: Level,
-    /// Whether the state machine keeps the work that fails at this entry.
-    pub(super) is_keeping: bool,
-    /// The name of its caller, if the state machine takes that.
-    pub(super) caller: Option<Box<str>>,
 }
 
 pub(super) fn outcome(result: CommandResult) -> Outcome {
@@ -143,46 +125,6 @@ impl Sessions {
     pub(super) fn outcome_of(&self, source: Source) -> Outcome {
         let kept = source.command_id.and_then(|command_id| self.result(command_id, source.first));
         kept.cloned().unwrap_or(Outcome::AlreadyApplied)
-    }
-
-    /// Prepares an entry for the state machine: a command to apply, an event, or an entry to skip.
-    pub(super) fn prepare(
-        &self,
-        id: LogId,
-        command: Option<Command>,
-        has_agenda: bool,
-    ) -> Prepared {
-        let LogId { index, term: Term(term) } = id;
-        let command = command.filter(|_| !self.skips(index));
-        let Some(Command { kind: Kind::Apply, time_ms, session, sequence, body, .. }) = command
-        else {
-            let event = command.as_ref().filter(|_| has_agenda);
-            let event = event.and_then(|command| Some((command.time_ms, command.event()?)));
-            let (time_ms, event) = event.unwrap_or_default();
-            // See `EntryHeader::index_floor`.
-            let record = command.filter(|command| command.kind == Kind::Machine);
-            let sequence = record.map_or(0, |record| record.sequence);
-            let header = EntryHeader { kind: EntryKind::Skip, term, time_ms, session: 0, sequence };
-            return Prepared {
-                id,
-                header,
-                command: event,
-                refusal: None,
-                level: 0,
-                is_keeping: false,
-                caller: None,
-            };
-        };
-        let header = EntryHeader { kind: EntryKind::Command, term, time_ms, session, sequence };
-        Prepared {
-            id,
-            header,
-            command: body,
-            refusal: None,
-            level: 0,
-            is_keeping: false,
-            caller: None,
-        }
     }
 }
 

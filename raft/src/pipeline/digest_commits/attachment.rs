@@ -21,9 +21,11 @@ use protocol::compat::Capabilities;
 use protocol::internal::orders::Order;
 
 use super::DigestCommits;
+use super::answers::outcome;
 use super::events::{ATTACHED, LinkCall, MachineTask};
 use super::pace::Pace;
 use crate::consensus::{Index, LogId, SnapshotMeta};
+use crate::pipeline::execution::Resolved;
 
 #[derive(Debug)]
 pub(super) enum Machine {
@@ -62,7 +64,8 @@ impl DigestCommits {
         }
         self.next = applied.index.min(self.sessions.last_index()).next();
         self.machine = Machine::Attached;
-        self.reason = self.once.lacks_program.clone().unwrap_or_else(|| Arc::from(ATTACHED));
+        self.reason =
+            self.execution.lacks_program().cloned().unwrap_or_else(|| Arc::from(ATTACHED));
         self.checks.broken_entry.note_fed();
         self.checks.results.begin(self.applied.index.max(self.switching.saved), applied.index);
         self.switching.has_withheld = false;
@@ -73,7 +76,14 @@ impl DigestCommits {
         self.health.attached(self.now);
         self.applied = applied;
         self.highest_applied = self.highest_applied.max(applied.index);
-        self.once.confirm(applied.index, &mut self.sessions, &mut self.callers);
+
+        for Resolved { id, command_id, result } in self.execution.note_attached(applied.index) {
+            let outcome = outcome(result);
+            if let Some(command_id) = command_id {
+                self.sessions.keep_result(command_id, id.index, &outcome);
+            }
+            self.callers.applied(id.index, outcome, &self.sessions);
+        }
         self.callers.applied_before_attach(applied.index, &self.sessions);
     }
 
@@ -131,7 +141,7 @@ impl DigestCommits {
     /// state machine gets next.
     pub(super) fn drain(&mut self, reason: &str) {
         self.batches.drop_unsent();
-        self.once.queue.drop_unsent();
+        self.execution.note_draining();
         self.machine = Machine::Draining;
         self.reason = Arc::from(reason);
         self.attach_when_drained();
@@ -146,7 +156,7 @@ impl DigestCommits {
     pub(super) fn detach(&mut self, reason: &str) {
         self.machine = Machine::Detached;
         self.reason = Arc::from(reason);
-        self.once.abandon(&mut self.batches, self.now);
+        self.execution.note_detached();
         self.batches.abandon();
         self.reads.ask_again();
         self.reviews.abandon();

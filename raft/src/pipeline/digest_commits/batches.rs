@@ -6,9 +6,10 @@ use std::ops::RangeInclusive;
 use protocol::machine::MAX_APPLIES_IN_FLIGHT;
 use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, EntryKind};
 
-use super::answers::Prepared;
 use super::pace::Pace;
 use crate::consensus::{Index, LogId};
+use crate::pipeline::execution::Resolved;
+use crate::pipeline::prepared::Prepared;
 use crate::session::{CommandId, public_session_id};
 
 /// Size at which a batch is closed.
@@ -138,10 +139,19 @@ impl Batches {
         Some((first..=last, blob.finish()))
     }
 
-    /// Records entries that the state machine gets in another way than [`Self::next_batch`].
-    pub(super) fn note_sent(&mut self, batch: Vec<Sent>) {
-        self.given = self.given.max(batch.last().map_or(Index(0), |sent| sent.id.index));
-        self.in_flight.push_back(batch);
+    /// Records the entries of a repetition as a batch in flight. Returns the last one.
+    pub(super) fn note_sent(&mut self, entries: &[Resolved]) -> Index {
+        let sent = |&Resolved { id, command_id, .. }| Sent {
+            id,
+            command_id,
+            is_command: false,
+            refusal: None,
+        };
+        self.in_flight.push_back(entries.iter().map(sent).collect());
+
+        let last = entries.last().expect("a repetition has entries").id.index;
+        self.given = self.given.max(last);
+        last
     }
 
     /// Removes the oldest batch, because it was answered.

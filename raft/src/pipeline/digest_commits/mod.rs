@@ -5,7 +5,7 @@
 //! machine gets the entries that it lacks. Duplicates, and refused and quarantined commands are
 //! replaced by entries that it skips.
 //!
-//! A program with tables gets no commands in this way once results have begun: see `once`.
+//! A program with tables gets no commands in this way once results have begun: see [`execution`](super::execution).
 //!
 //! Whether the copy is right is not decided here, but in `checks`.
 
@@ -15,8 +15,9 @@ mod batches;
 mod callers;
 mod captures;
 pub(crate) mod events;
+#[cfg(test)]
+mod execution_tests;
 mod health;
-pub(crate) mod once;
 mod pace;
 mod reads;
 mod reviews;
@@ -31,7 +32,7 @@ use bytes::Bytes;
 use protocol::client::log::name_of;
 use protocol::client::{Outcome, SubmitError};
 use protocol::compat::Capabilities;
-use protocol::internal::orders::{Answer, Order};
+use protocol::internal::orders::Answer;
 use protocol::level::{self, Level};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
@@ -53,11 +54,11 @@ use self::batches::{Batches, Sent};
 use self::callers::Callers;
 use self::captures::Captures;
 use self::health::Health;
-use self::once::{Once, Situation};
 use self::reviews::Reviews;
 use self::stall::Unanswered;
 use self::switch::Switching;
 use super::HOUSEKEEPING_TICKS;
+use super::execution::{Execution, Situation};
 use super::levels::Levels;
 use super::pending::{LEADERSHIP_MOVED, Waiting, no_response};
 use crate::checks::Checks;
@@ -91,8 +92,8 @@ pub struct DigestCommits {
     reason: Arc<str>,
     applied: LogId,
     batches: Batches,
-    /// The first stage lets its runner begin batches, and appends their results.
-    pub(super) once: Once,
+    /// The first stage appends its result entries.
+    pub(super) execution: Execution,
     callers: Callers,
     /// The first stage adds reads, and tells whether a quorum confirms them.
     pub reads: Reads,
@@ -144,7 +145,7 @@ impl DigestCommits {
             reason: Arc::from("not connected yet"),
             applied: LogId::default(),
             batches: Batches::default(),
-            once: Once::default(),
+            execution: Execution::default(),
             callers: Callers::default(),
             reads: Reads::default(),
             captures: Captures::default(),
@@ -199,7 +200,8 @@ impl DigestCommits {
 
     /// Returns the entry that this stage takes next, and for how many bytes it has room.
     pub fn wanted(&self) -> (Index, usize) {
-        (self.next, self.batches.room_bytes().min(self.once.queue.room_bytes()))
+        let for_tables = MAX_QUEUED_BYTES.saturating_sub(self.execution.queued_bytes());
+        (self.next, self.batches.room_bytes().min(for_tables))
     }
 
     /// Adds a committed, durable entry to the session table, and queues it for the state machine.
@@ -238,7 +240,7 @@ impl DigestCommits {
             }
         }
         if is_new {
-            self.once.runner.note_judged(&self.sessions, entry.id);
+            self.execution.note_judged(&self.sessions, entry.id);
         }
         self.checks.results.note_taken(entry.id.term);
         if let Some(Tagged::Results(mark)) = tagged {
@@ -248,7 +250,12 @@ impl DigestCommits {
             && index > self.last_given()
             && self.switching.is_before_switch(&self.sessions, index);
         if is_next && self.sessions.runs_once(index) {
-            self.once.queue.push(&self.sessions, entry.id, command.as_ref(), part.as_ref());
+            self.execution.note_committed(
+                &self.sessions,
+                entry.id,
+                command.as_ref(),
+                part.as_ref(),
+            );
         } else if is_next {
             let runs = command.as_ref().filter(|it| matches!(it.kind, Kind::Apply | Kind::Event));
             let time_ms = runs.map(|it| it.time_ms).filter(|_| self.can.has_tables);
@@ -322,16 +329,20 @@ impl DigestCommits {
                 self.call(MachineTask::Checksum(*sent.end()));
             }
         }
-        let (running, stop) = (self.running(), self.checks.checksums.wanted);
-        while self.is_attached()
-            && let Some(order) =
-                self.once.next_order(&self.sessions, running, &mut self.batches, stop, self.now)
-        {
-            let last =
-                if let Order::Repeat(it) = &order { Some(Index(it.last_index)) } else { None };
-            self.calls.push_back(LinkCall::Order(self.attachment, order));
-            if let Some(last) = last.filter(|last| self.checks.checksums.ask(*last, self.now)) {
-                self.call(MachineTask::Checksum(last));
+        if self.is_attached() && self.sessions.resolution().is_some() {
+            let go_back = self.execution.next_go_back(&self.sessions, self.running());
+            self.calls.extend(go_back.map(|order| LinkCall::Order(self.attachment, order)));
+
+            let stop = self.checks.checksums.wanted;
+            if self.batches.last().is_none()
+                && let Some((order, entries)) =
+                    self.execution.next_repetition(&self.sessions, stop, self.now)
+            {
+                let last = self.batches.note_sent(entries);
+                self.calls.push_back(LinkCall::Order(self.attachment, order));
+                if self.checks.checksums.ask(last, self.now) {
+                    self.call(MachineTask::Checksum(last));
+                }
             }
         }
         self.note_unanswered();
@@ -350,13 +361,13 @@ impl DigestCommits {
     ) {
         let can_run = self.is_attached()
             && self.sessions.level() >= level::FLOOR
-            && self.once.lacks_program.is_none()
+            && self.execution.lacks_program().is_none()
             && self.batches.last().is_none()
             && self.next > self.sessions.last_index()
             && !self.checks.results.has_suspects();
         let (sessions, now) = (&self.sessions, self.now);
         let situation = Situation { sessions, leads_in, last, can_run, now, tick_ms };
-        let order = self.once.next_run(&situation, self.applied.index, entries);
+        let order = self.execution.next_run(&situation, self.applied.index, entries);
         self.calls.extend(order.map(|it| LinkCall::Order(self.attachment, it)));
     }
 
@@ -412,7 +423,7 @@ impl DigestCommits {
     pub(super) fn own_copy(&self) -> OwnCopy<'_> {
         let is_current = self.is_attached()
             && self.applied.index >= self.caught_up_at
-            && self.once.lacks_program.is_none();
+            && self.execution.lacks_program().is_none();
         let is_reviewable = is_current && self.can.has_agenda && !self.reviews.is_open;
         let (view, broken_entry) = (self.view(), &self.checks.broken_entry);
         OwnCopy {
@@ -440,7 +451,7 @@ impl DigestCommits {
             is_comparison_urgent: self.checks.checksums.is_urgent,
             is_rested: self.checks.checksums.is_rested(self.now),
             has_tables: self.can.has_tables,
-            not_admitted: self.once.not_admitted.as_deref(),
+            not_admitted: self.execution.not_admitted().map(|step| &**step),
             has_agenda: self.can.has_agenda,
             reviewable: is_reviewable.then_some(self.attachment),
             report: self.reviews.report.as_ref(),
@@ -506,12 +517,14 @@ impl DigestCommits {
             Answer::NotPurged(_) => return,
             Answer::Ran(ran) => {
                 let timeout_ticks = self.health.timeout_ticks();
-                return self.once.runner.answered(&self.sessions, ran, self.now, timeout_ticks);
+                return self.execution.note_ran(&self.sessions, ran, self.now, timeout_ticks);
             }
         };
-        let Some(results) = self.once.queue.repeated() else { return };
-        self.once.patience = Some(repeated.patience_s / MACHINE_TIMEOUT.as_secs());
-        self.once.not_admitted = repeated.not_admitted.map(Arc::from);
+        let patience = repeated.patience_s / MACHINE_TIMEOUT.as_secs();
+        let not_admitted = repeated.not_admitted.map(Arc::from);
+        let Some(entries) = self.execution.note_repeated(patience, not_admitted) else { return };
+
+        let results = entries.into_iter().map(|entry| entry.result).collect();
         self.reviews.has_news |= repeated.effects > 0;
         let Some(entry) = repeated.differs_at else { return self.digest_results(results) };
         self.batches.returned(self.now);
@@ -530,8 +543,7 @@ impl DigestCommits {
         match detail {
             Detail::None => {}
             Detail::Machine { surroundings, is_durable, lacks_program, not_admitted } => {
-                self.once.lacks_program = lacks_program;
-                self.once.not_admitted = not_admitted;
+                self.execution.note_attaching(lacks_program, not_admitted);
                 self.checks.results.describe_machine(surroundings, is_durable);
             }
             Detail::Queues(queues) => self.reviews.queues = Some(queues),
@@ -566,7 +578,7 @@ impl DigestCommits {
             }
             MachineEvent::Alive => {
                 self.health.has_answered |=
-                    self.once.is_at_work(self.now, self.health.timeout_ticks());
+                    self.execution.is_at_work(self.now, self.health.timeout_ticks());
                 let is_reading = self.reads.can_be_running(self.applied.index)
                     || self.checks.checksums.is_awaited();
                 if is_reading && !self.can.has_tables {
@@ -608,7 +620,7 @@ impl DigestCommits {
 
     /// Newest entry that the state machine has or will get.
     fn last_given(&self) -> Index {
-        self.once.queue.last().or(self.batches.last()).unwrap_or(self.applied.index)
+        self.execution.last_queued().or(self.batches.last()).unwrap_or(self.applied.index)
     }
 
     /// Answers a caller, or lets it wait for the result.
@@ -662,12 +674,13 @@ impl DigestCommits {
     fn update_health(&mut self) -> Option<MachineState> {
         let has_answered = std::mem::take(&mut self.health.has_answered);
         let applied = self.applied.index;
-        let only_waits = self.once.only_waits() && self.batches.last().is_none();
+        let only_waits = self.execution.only_waits() && self.batches.last().is_none();
         let is_idle = (applied >= self.sessions.last_index() || only_waits)
             && (self.can.has_tables || self.reads.are_answered());
         let is_well =
             self.is_attached() && (is_idle || has_answered && applied >= self.caught_up_at);
-        let is_well = is_well && self.once.lacks_program.is_none() || self.is_excused_by_switch();
+        let is_well =
+            is_well && self.execution.lacks_program().is_none() || self.is_excused_by_switch();
         let news = self.health.observe(self.now, is_well, self.batches.given());
         let view = self.view();
         let is_hopeless = self.checks.broken_entry.is_stuck_for_good(&view)
@@ -685,7 +698,7 @@ impl DigestCommits {
 
     fn no_result_reason(&self) -> Arc<str> {
         let unfit = self.sessions.resolution().and_then(|it| it.unfit.as_deref()).map(Arc::from);
-        let unfit = unfit.or_else(|| self.once.lacks_program.clone());
+        let unfit = unfit.or_else(|| self.execution.lacks_program().cloned());
         match (self.is_attached(), self.checks.broken_entry.reason(&self.view()).or(unfit)) {
             (true, Some(reason)) => reason,
             (true, None) => Arc::from(no_response(self.health.is_broken())),

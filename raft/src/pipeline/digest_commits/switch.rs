@@ -183,7 +183,7 @@ impl DigestCommits {
 
     /// Returns whether the connected state machine, which has applied `applied`, can be attached.
     pub fn has_needed_version(&mut self, applied: Index) -> bool {
-        if let Some(reason) = self.once.lacks_program.clone()
+        if let Some(reason) = self.execution.lacks_program().cloned()
             && !self.switching.only_repeats(&self.sessions)
         {
             // These entries need the program.

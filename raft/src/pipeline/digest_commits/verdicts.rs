@@ -121,7 +121,7 @@ impl DigestCommits {
         self.callers.quarantined(entry, &outcome);
         if self.sessions.runs_once(entry) {
             // It has no result, so no copy has applied it.
-            return self.once.queue.skip(entry);
+            return self.execution.note_quarantined(entry);
         }
         if let Some(reason) = self.checks.broken_entry.freed_by(entry) {
             self.detach(&reason);

@@ -45,7 +45,7 @@ impl DigestEntries {
         {
             return waiting.answer(Err(refusal.into()));
         }
-        if let Some(step) = self.commits.once.not_admitted.clone()
+        if let Some(step) = self.commits.execution.not_admitted().cloned()
             && self.commits.sessions.table().is_new_command(&command)
             && self.view().1.is_in_charge()
         {

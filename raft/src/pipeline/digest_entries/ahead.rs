@@ -22,7 +22,7 @@ impl Ahead {
         let has_run = link.iter().any(|it| matches!(it, LinkEvent::Answer(Answer::Ran(_))));
         if stage.raft().role() != RoleName::Leader || has_run {
             Self::Nothing
-        } else if stage.commits.once.runner.is_running() {
+        } else if stage.commits.execution.is_running() {
             Self::Run
         } else if stage.outbox.is_all_durable() {
             Self::Nothing
@@ -42,7 +42,7 @@ pub(crate) struct EarlyRun {
 
 impl EarlyRun {
     pub(crate) fn of(stage: &DigestEntries) -> Option<Self> {
-        stage.commits.once.runner.early_run().map(|(entry, function)| Self { entry, function })
+        stage.commits.execution.early_run().map(|(entry, function)| Self { entry, function })
     }
 
     /// Whether the second stage may append a result, or begin a run, in this turn.

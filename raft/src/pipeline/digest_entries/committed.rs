@@ -160,13 +160,13 @@ impl DigestEntries {
             leads_in.filter(|it| raft.role() == RoleName::Leader && *it == raft.hard_state().term);
         let entries = |from| self.feed.entries_to_run(raft, from, actions);
         self.commits.begin_run((leads_in, raft.last().index), self.tick_ms, entries);
-        while let Some(command) = self.commits.once.runner.next_payload() {
+        while let Some(command) = self.commits.execution.next_payload() {
             let id = ProposalId(self.fresh_id());
             let output = self.step_core(Input::Propose(vec![Proposal { id, command }]));
             let place = output.accepted.first().map(|(_, place)| place.index);
             self.handle_output(output, actions);
             let Some(at) = place else { return };
-            self.commits.once.runner.appended(at, self.now);
+            self.commits.execution.note_appended(at, self.now);
         }
     }
 

@@ -62,7 +62,7 @@ impl DigestEntries {
         let required = match status.machine {
             // Only a node whose copy works is of any use.
             _ if self.commits.checks.results.is_stopped() && !must_hand_over => Some(Index(0)),
-            _ if self.commits.once.runner.wants_successor(self.now) && !must_hand_over => {
+            _ if self.commits.execution.wants_successor(self.now) && !must_hand_over => {
                 Some(self.commits.applied())
             }
             MachineState::Broken { given } => Some(given).filter(|_| !must_hand_over),
@@ -76,7 +76,7 @@ impl DigestEntries {
         } else if self.hand_over(&status, required, actions) {
             return;
         } else if status.peers.is_empty() {
-            self.commits.once.runner.note_no_successor();
+            self.commits.execution.note_no_successor();
         }
         if let Some(successor) = self.admitted_successor(&status) {
             return self.transfer_to(successor, actions);
@@ -93,7 +93,7 @@ impl DigestEntries {
 
     /// Returns a node that can run the commands which this leader refuses, as one of release 0.1.22 does.
     fn admitted_successor(&self, status: &Status) -> Option<NodeId> {
-        self.commits.once.not_admitted.as_ref()?;
+        self.commits.execution.not_admitted()?;
         if status.role != RoleName::Leader || status.transferring_to.is_some() {
             return None;
         }

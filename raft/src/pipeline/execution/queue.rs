@@ -8,7 +8,6 @@ use std::collections::VecDeque;
 use protocol::internal::orders::{EntryWrites, Repetition, Run};
 use protocol::machine::CommandResult;
 
-use super::super::batches::{MAX_QUEUED_BYTES, Sent};
 use crate::command::{Command, Joiner, ResultPart};
 use crate::consensus::{Index, LogId};
 use crate::session::{CommandId, Sessions};
@@ -16,6 +15,15 @@ use crate::session::{CommandId, Sessions};
 /// A repetition takes no further entry from this size on. It is more than the leader runs in one batch, so
 /// that the leader can commit its open transaction.
 const REPETITION_BYTES: usize = 2 << 20;
+
+/// An entry of a repetition, with the result that its caller gets once the tables have applied it.
+#[derive(Debug)]
+pub(in crate::pipeline) struct Resolved {
+    pub(in crate::pipeline) id: LogId,
+    /// Where the session table keeps the result. `None` for an entry without a session.
+    pub(in crate::pipeline) command_id: Option<CommandId>,
+    pub(in crate::pipeline) result: CommandResult,
+}
 
 #[derive(Debug)]
 struct Queued {
@@ -35,14 +43,14 @@ enum State {
 
 /// The entries that the tables have not got yet, without a gap.
 #[derive(Debug, Default)]
-pub(in crate::pipeline) struct Queue {
+pub(super) struct Queue {
     entries: VecDeque<Queued>,
     /// How many are before the first one that waits, and their size.
     ready: usize,
     ready_bytes: usize,
     joiner: Joiner,
-    /// The results of the repetition in flight.
-    results: Option<Vec<CommandResult>>,
+    /// The entries of the repetition that the tables have got, and have not answered yet.
+    in_flight: Vec<Resolved>,
 }
 
 impl Queued {
@@ -58,7 +66,7 @@ impl Queued {
 
 impl Queue {
     /// Adds the next entry, which the session table has. `command` or `part` is its decoded payload.
-    pub(in super::super) fn push(
+    pub(super) fn push(
         &mut self,
         sessions: &Sessions,
         id: LogId,
@@ -98,7 +106,7 @@ impl Queue {
     }
 
     /// Lets a quarantined entry pass.
-    pub(in super::super) fn skip(&mut self, entry: Index) {
+    pub(super) fn skip(&mut self, entry: Index) {
         if let Ok(place) = self.entries.binary_search_by_key(&entry, |it| it.id.index) {
             let queued = &mut self.entries[place];
             // Another copy may have applied that result, and a client may have its answer.
@@ -120,17 +128,21 @@ impl Queue {
     }
 
     /// The newest entry.
-    pub(in super::super) fn last(&self) -> Option<Index> {
+    pub(super) fn last(&self) -> Option<Index> {
         Some(self.entries.back()?.id.index)
     }
 
     /// Entries that wait take no room, because their results stand behind them in the log.
-    pub(in super::super) fn room_bytes(&self) -> usize {
-        MAX_QUEUED_BYTES.saturating_sub(self.ready_bytes)
+    pub(super) fn bytes(&self) -> usize {
+        self.ready_bytes
+    }
+
+    pub(super) fn in_flight(&self) -> &[Resolved] {
+        &self.in_flight
     }
 
     pub(super) fn is_repeating(&self) -> bool {
-        self.results.is_some()
+        !self.in_flight.is_empty()
     }
 
     /// Whether the tables have applied all entries.
@@ -143,23 +155,28 @@ impl Queue {
         Some(self.entries.front().filter(|_| self.ready == 0 && !self.is_repeating())?.id.index)
     }
 
-    /// Removes the entries of the next repetition. It ends at `stop`.
-    pub(in super::super) fn next_repetition(
+    /// Puts the entries of the next repetition in flight. It ends at `stop`.
+    pub(super) fn next_repetition(
         &mut self,
         sessions: &Sessions,
         stop: Option<Index>,
-    ) -> Option<(Vec<Sent>, Repetition)> {
-        let (mut sent, mut results, mut writes, mut bytes) =
-            (Vec::new(), Vec::new(), Vec::new(), 0);
+    ) -> Option<Repetition> {
+        // An answer does not name its repetition, so it would be given to the callers of the other one.
+        assert!(!self.is_repeating(), "only one repetition is in flight");
+
+        let mut writes = Vec::new();
+        let mut bytes = 0;
         while self.ready > 0
             && bytes < REPETITION_BYTES
             && let Some(entry) = self.entries.pop_front()
         {
-            let (weight, id) = (entry.weight_bytes(), entry.id);
-            (self.ready, self.ready_bytes, bytes) =
-                (self.ready - 1, self.ready_bytes - weight, bytes + weight);
-            sent.push(Sent { id, command_id: entry.command_id, is_command: false, refusal: None });
-            results.push(match entry.state {
+            let weight = entry.weight_bytes();
+            self.ready -= 1;
+            self.ready_bytes -= weight;
+            bytes += weight;
+
+            let Queued { id, command_id, state } = entry;
+            let result = match state {
                 State::Ran(run, may_differ) => {
                     assert_eq!(run.index, id.index.0, "a client gets the result of its own entry");
                     let result = run.result();
@@ -169,7 +186,8 @@ impl Queue {
                 State::Passes => CommandResult::Skipped,
                 // This copy would count the command as applied, and never get its writes.
                 State::Waits => unreachable!("entry {} is repeated without a result", id.index),
-            });
+            };
+            self.in_flight.push(Resolved { id, command_id, result });
             if stop == Some(id.index) {
                 break;
             }
@@ -177,22 +195,24 @@ impl Queue {
         // Bytes that were never given back would shrink the room, until the stage took no entry at all.
         assert!(self.ready > 0 || self.ready_bytes == 0, "an empty queue has no weight");
 
-        let (first_index, last) = (sent.first()?.id.index.0, sent.last()?.id);
-        let (last_index, last_term) = (last.index.0, last.term.0);
-        // An answer does not name its repetition, so it would be given to the callers of the other one.
-        assert!(!self.is_repeating(), "only one repetition is in flight");
-        self.results = Some(results);
-        let level = sessions.level_at(last.index).into();
-        Some((sent, Repetition { first_index, last_index, last_term, level, writes }))
+        let first = self.in_flight.first()?.id;
+        let last = self.in_flight.last()?.id;
+        Some(Repetition {
+            first_index: first.index.0,
+            last_index: last.index.0,
+            last_term: last.term.0,
+            level: sessions.level_at(last.index).into(),
+            writes,
+        })
     }
 
-    /// Returns the results of the repetition that has ended.
-    pub(in super::super) fn repeated(&mut self) -> Option<Vec<CommandResult>> {
-        self.results.take()
+    /// Returns the entries of the repetition that has ended, unless none was in flight.
+    pub(super) fn end_repetition(&mut self) -> Option<Vec<Resolved>> {
+        self.is_repeating().then(|| std::mem::take(&mut self.in_flight))
     }
 
     /// Drops all entries that are not in flight.
-    pub(in super::super) fn drop_unsent(&mut self) {
-        *self = Self { results: self.results.take(), ..Self::default() };
+    pub(super) fn drop_unsent(&mut self) {
+        *self = Self { in_flight: std::mem::take(&mut self.in_flight), ..Self::default() };
     }
 }

@@ -2,15 +2,14 @@
 
 use bytes::Bytes;
 use protocol::client::Outcome;
-use protocol::internal::orders::{Answer, Ran, Repeated, Run};
+use protocol::internal::orders::{Answer, Order, Ran, Repeated, Run};
 use protocol::level::FLOOR;
 use protocol::machine::{CommandResult, PROGRAM_TYPE};
 use tokio::sync::oneshot;
 
-use super::super::{DigestCommits, LinkCall, LinkEvent, MachineEvent, MachineTask, Read};
-use super::*;
+use super::{DigestCommits, LinkCall, LinkEvent, MachineEvent, MachineTask, Read};
 use crate::command::{Command, Kind, ResultPart, Tagged};
-use crate::consensus::{LogId, Payload, ReadId, Term};
+use crate::consensus::{Entry, Index, LogId, Payload, ReadId, Term};
 use crate::pipeline::backlog::Backlog;
 use crate::session::{CommandId, session_id};
 
@@ -153,6 +152,6 @@ fn early_run_gets_its_result_entry_at_once_but_only_in_the_term_of_its_command()
         let runs = vec![Run::new(8, CommandResult::Done("r".into()), Bytes::new())];
         let ran = Ran { last_index: 8, runs, setback: None, deeds: None };
         stage.on_link_event(LinkEvent::Answer(Answer::Ran(ran)));
-        assert_eq!(stage.once.runner.next_payload().is_some(), is_appended, "term {term}");
+        assert_eq!(stage.execution.next_payload().is_some(), is_appended, "term {term}");
     }
 }

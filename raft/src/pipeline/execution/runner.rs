@@ -50,7 +50,7 @@ pub(in crate::pipeline) struct Situation<'a> {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::pipeline) struct Runner {
+pub(super) struct Runner {
     term: Option<Term>,
     state: State,
     /// Ticks that the last result has needed for its commit.
@@ -90,12 +90,12 @@ fn function_of(command: &[u8]) -> u32 {
 }
 
 impl Runner {
-    pub(in crate::pipeline) fn is_running(&self) -> bool {
+    pub(super) fn is_running(&self) -> bool {
         matches!(self.state, State::Running { .. })
     }
 
     /// Returns the entry that runs early, and a hash of the name of its function.
-    pub(in crate::pipeline) fn early_run(&self) -> Option<(Index, u32)> {
+    pub(super) fn early_run(&self) -> Option<(Index, u32)> {
         let State::Running { seen, early_in, function } = self.state else { return None };
         early_in.map(|_| (seen, function))
     }
@@ -107,16 +107,12 @@ impl Runner {
     }
 
     /// Whether another node should lead, because the program of this one has just died in a run.
-    pub(in crate::pipeline) fn wants_successor(&self, now: u64) -> bool {
+    pub(super) fn wants_successor(&self, now: u64) -> bool {
         self.hopes_for_successor && now < self.paused_until && matches!(self.state, State::Idle)
     }
 
     /// Returns the first entry of the next batch, if one is due.
-    pub(in crate::pipeline) fn due(
-        &mut self,
-        situation: &Situation<'_>,
-        queue: &Queue,
-    ) -> Option<Index> {
+    pub(super) fn due(&mut self, situation: &Situation<'_>, queue: &Queue) -> Option<Index> {
         let Situation { sessions, leads_in, now, .. } = *situation;
         // The answer to a running batch must not be taken for that of the next one.
         if std::mem::replace(&mut self.term, leads_in) != leads_in && !self.is_running() {
@@ -131,19 +127,20 @@ impl Runner {
         let is_unfit =
             sessions.resolution()?.unfit.is_some() && sessions.switches().newest().is_some();
         let is_free = matches!(self.state, State::Idle) && now >= self.paused_until;
+        if is_unfit || !is_free || leads_in.is_none() || !situation.can_run {
+            return None;
+        }
+        if let Some(committed) = queue.next_to_run() {
+            return Some(committed);
+        }
+
+        // Behind another uncommitted entry, the session table could not tell whether the command is a duplicate.
         let is_alone = queue.is_idle() && situation.last == sessions.last_index().next();
-        queue
-            .next_to_run()
-            .or(is_alone.then_some(situation.last))
-            .filter(|_| is_free && leads_in.is_some() && situation.can_run && !is_unfit)
+        is_alone.then_some(situation.last)
     }
 
     /// Returns the order that runs the first of these entries, which begin with the due one.
-    pub(in crate::pipeline) fn begin(
-        &mut self,
-        situation: &Situation<'_>,
-        entries: &[Entry],
-    ) -> Option<Order> {
+    pub(super) fn begin(&mut self, situation: &Situation<'_>, entries: &[Entry]) -> Option<Order> {
         // The tables have one transaction, so a second run would undo the first one while its result is on its way.
         assert!(matches!(self.state, State::Idle), "one batch is under way at a time");
         assert!(situation.leads_in.is_some(), "only the leader runs the program");
@@ -205,13 +202,7 @@ impl Runner {
     }
 
     /// Takes the answer to the running batch.
-    pub(in super::super) fn answered(
-        &mut self,
-        sessions: &Sessions,
-        ran: Ran,
-        now: u64,
-        timeout_ticks: u64,
-    ) {
+    pub(super) fn answered(&mut self, sessions: &Sessions, ran: Ran, now: u64, timeout_ticks: u64) {
         let State::Running { seen, early_in, .. } = self.state else { return };
         // Between two terms of this node, another leader may have replaced the entry.
         let is_outdated = self.term.is_none() || early_in.is_some() && early_in != self.term;
@@ -240,19 +231,19 @@ impl Runner {
     }
 
     /// Call it when the session table has judged a new entry.
-    pub(in super::super) fn note_judged(&self, sessions: &Sessions, id: LogId) {
+    pub(super) fn note_judged(&self, sessions: &Sessions, id: LogId) {
         // The program has run it because the session table had foreseen that it is no duplicate.
         let has_run_early = self.early == Some(id);
         assert!(!(has_run_early && sessions.skips(id.index)), "entry {} has run twice", id.index);
     }
 
     /// Returns the next entry for the log. Call [`Self::appended`] if the core takes it.
-    pub(in crate::pipeline) fn next_payload(&self) -> Option<Bytes> {
+    pub(super) fn next_payload(&self) -> Option<Bytes> {
         let State::Appending { payloads, .. } = &self.state else { return None };
         payloads.front().cloned()
     }
 
-    pub(in crate::pipeline) fn appended(&mut self, at: Index, now: u64) {
+    pub(super) fn appended(&mut self, at: Index, now: u64) {
         let State::Appending { seen, payloads } = &mut self.state else {
             unreachable!("only a payload of the runner is appended")
         };
@@ -266,7 +257,7 @@ impl Runner {
     }
 
     /// No other node can take over, so this one need not wait.
-    pub(in crate::pipeline) fn note_no_successor(&mut self) {
+    pub(super) fn note_no_successor(&mut self) {
         if std::mem::take(&mut self.hopes_for_successor) {
             self.paused_until = 0;
         }
