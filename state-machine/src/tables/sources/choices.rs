@@ -58,7 +58,7 @@ pub struct Choices {
     /// For CSV: the cell that means NULL. An empty cell is then an empty text [default: an empty cell]
     #[arg(long, value_name = "WORD")]
     pub(super) null: Option<String>,
-    /// For CSV and dumps, such as windows-1250 [default: UTF-8, UTF-16 or Windows-1252]
+    /// For CSV and dumps, such as windows-1252 [default: UTF-8 or UTF-16]
     #[arg(long, value_name = "NAME")]
     pub(super) encoding: Option<String>,
     /// The places in `without` whose names a file has had.

@@ -163,7 +163,7 @@ impl Files {
         } else if head.is_empty() {
             return Err(fault(name, "it is empty"));
         } else if head != b"SQLite format 3\0" {
-            let text = Text::open(&file, &name, choices.encoding.as_deref(), &mut self.notes)?;
+            let text = Text::open(&file, &name, choices.encoding.as_deref())?;
             if postgres::is_dump(&text)? {
                 let dump = postgres::Dump::open(text, schema, choices, &mut self.notes)?;
                 self.sources.push(Source::Postgres(dump));

@@ -301,10 +301,6 @@ impl Dump {
         choices: &Choices,
         notes: &mut Vec<String>,
     ) -> Result<Self, SourceError> {
-        if text.is_guessed {
-            let what = "the dump is not UTF-8, or is cut. Dump with --encoding UTF8, or add --encoding NAME to the import";
-            return Err(fault(&text.name, what));
-        }
         let origin = format!("{}, line", text.name);
         let mut matcher = Matcher { catalog: Catalog::default(), schema, choices, notes, origin };
         let (mut script, mut blocks) = (Script::open(&text)?, Vec::<Block>::new());

@@ -1,10 +1,12 @@
-//! Reads a file of text as UTF-8, in whichever encoding it was saved.
+//! Reads a file of text as UTF-8.
+//!
+//! No code page is guessed, because each file is valid in nearly all of them: the wrong one would store other letters.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
 use super::{SourceError, fault, unreadable};
@@ -21,8 +23,6 @@ pub(super) struct Text {
     /// How errors name it.
     pub(super) name: String,
     encoding: &'static Encoding,
-    /// Whether it is read as Windows-1252 only because it is not UTF-8.
-    pub(super) is_guessed: bool,
 }
 
 /// Reads a text line by line.
@@ -71,21 +71,9 @@ impl Lines<'_> {
     }
 }
 
-/// Where a file is not valid.
-struct Invalid {
-    line: u64,
-    /// Whether valid characters beyond ASCII stand before it.
-    follows_letters: bool,
-}
-
 impl Text {
-    /// Finds the encoding, unless it has a `label`. A guess gets a note.
-    pub(super) fn open(
-        path: &Path,
-        name: &str,
-        label: Option<&str>,
-        notes: &mut Vec<String>,
-    ) -> Result<Self, SourceError> {
+    /// The encoding is that of a byte order mark, or else the one with this `label`, or else UTF-8 or UTF-16.
+    pub(super) fn open(path: &Path, name: &str, label: Option<&str>) -> Result<Self, SourceError> {
         let mut head = Vec::new();
         File::open(path)
             .and_then(|it| it.take(4).read_to_end(&mut head))
@@ -103,48 +91,34 @@ impl Text {
                 [0, 1..=255, ..] => Some(UTF_16BE),
                 _ => None,
             });
-        let mut text = Self {
-            path: path.to_owned(),
-            name: name.to_owned(),
-            encoding: known.unwrap_or(UTF_8),
-            is_guessed: false,
-        };
-        match text.first_invalid()? {
-            None => {}
-            Some(Invalid { line, follows_letters: false }) if known.is_none() => {
-                notes.push(format!(
-                    "{name} is not UTF-8 (line {line}), so it is read as Windows-1252. For another encoding, add --encoding NAME"
-                ));
-                (text.encoding, text.is_guessed) = (WINDOWS_1252, true);
-            }
-            Some(Invalid { line, .. }) => {
-                let what = format!(
-                    "this is not valid {}. The file may be cut, or have another encoding: add --encoding NAME",
-                    text.encoding.name()
-                );
-                return Err(fault(format!("{name}, line {line}"), what));
-            }
-        }
-        Ok(text)
+        let encoding = known.unwrap_or(UTF_8);
+        let text = Self { path: path.to_owned(), name: name.to_owned(), encoding };
+
+        let Some(line) = text.first_invalid_line()? else { return Ok(text) };
+        let what = format!(
+            "this is not valid {}. The file may be cut, or have another encoding: name that, as in --encoding windows-1252",
+            encoding.name()
+        );
+        Err(fault(text.line(line), what))
     }
 
-    fn first_invalid(&self) -> Result<Option<Invalid>, SourceError> {
+    /// The reader of [`Self::read`] would replace invalid bytes without a word.
+    fn first_invalid_line(&self) -> Result<Option<u64>, SourceError> {
         let failed = unreadable(&self.path);
         let mut file =
             BufReader::with_capacity(BUFFER_BYTES, File::open(&self.path).map_err(&failed)?);
         let (mut decoder, mut text) =
             (self.encoding.new_decoder(), String::with_capacity(4 * BUFFER_BYTES));
-        let mut found = Invalid { line: 1, follows_letters: false };
+        let mut line = 1;
         loop {
             let bytes = file.fill_buf().map_err(&failed)?;
             let is_end = bytes.is_empty();
             text.clear();
             let (outcome, read) =
                 decoder.decode_to_string_without_replacement(bytes, &mut text, is_end);
-            found.line += text.matches('\n').count() as u64;
-            found.follows_letters |= !text.is_ascii();
+            line += text.matches('\n').count() as u64;
             if matches!(outcome, DecoderResult::Malformed(..)) {
-                return Ok(Some(found));
+                return Ok(Some(line));
             } else if is_end {
                 return Ok(None);
             }

@@ -206,7 +206,7 @@ fn csv_as_spreadsheets_save_it_gives_the_rows_of_a_clean_file() {
         utf16(&format!("\u{feff}{clean}")),
         utf16(clean),
         "id, \"name\", note\n1, Zoë, \"a,\"\"b\"\"\nc\"\n2, =1+1, \n".into(),
-        b"id,name,note\r1,Zo\xeb,\"a,\"\"b\"\"\nc\"\r2,'=1+1,\r".to_vec(),
+        "id,name,note\r1,Zoë,\"a,\"\"b\"\"\nc\"\r2,'=1+1,\r".into(),
         "sep=;\r\nOur customers, by name;;\r\n;;\r\n ID ;NAME;Note;\r\n1;Zoë;\"a,\"\"b\"\"\nc\";\r\n\r\n;;;\r\n 2 ;=1+1;;\r\n".into(),
         "\"note\"\t\"name\"\t\"id\"\n\"a,\"\"b\"\"\nc\"\t\"Zoë\"\t\"1\"\n\"\"\t\"'=1+1\"\t\"2\"\n".into(),
     ] {
@@ -223,6 +223,19 @@ fn csv_as_spreadsheets_save_it_gives_the_rows_of_a_clean_file() {
         ""
     );
     assert_eq!(pair.rows(CUSTOMERS), r#"[[3,"",""],[4,"b",null]]"#);
+}
+
+/// Read as Windows-1252, this name was stored as "£ódŸ".
+#[test]
+fn code_page_is_named_and_never_guessed() {
+    let file = b"id,name\n1,\xa3\xf3d\x9f\n";
+    let mut pair = Pair::with(SHOP);
+
+    let error = pair.import_csv("customers", file, &[]);
+    assert!(error.contains("line 2") && error.contains("--encoding windows-1252"), "{error}");
+
+    assert_eq!(pair.import_csv("customers", file, &["--encoding=windows-1250"]), "");
+    assert_eq!(pair.rows(CUSTOMERS), r#"[[1,"Łódź",null]]"#);
 }
 
 /// SQLite judges: an import takes the rows that `INSERT` takes, and its check finds each of them in each index.
