@@ -470,7 +470,7 @@ proptest! {
         byte: u8,
         cut: bool,
     ) {
-        let (node, table) = table_of(&log);
+        let (_, table) = table_of(&log);
         let mut bytes = table.encode();
         let place = place.index(bytes.len());
         if cut { bytes.truncate(place) } else { bytes[place] = byte }
@@ -478,7 +478,7 @@ proptest! {
             prop_assert!(!cut, "a truncated session table is refused");
             prop_assert_eq!(SessionTable::decode(&read.encode()), Ok(read.clone()));
             let mut sessions = Sessions::from_table(read);
-            let next = Index(node.verdicts.len() as u64 + 1);
+            let next = Index(sessions.last_index().0.saturating_add(1));
             sessions.fold(next, &at(u64::MAX, command(0, 0, 0)));
             prop_assert_eq!((sessions.remembered, sessions.results.bytes), (0, 0));
         }
