@@ -127,10 +127,10 @@ test('watch throws what a query throws', async (t) => {
   }
 });
 
-test('old node is passed over, and named if no other is left', async (t) => {
-  const old = await serve(t, plain(200, '"a"'));
-  assert.equal(await next(watch([old, await serve(t, open(value(1, 'b')))])), 'b');
-  await assert.rejects(next(watch(old)), { name: 'Refused', message: /upgrade the node/ });
+test('endpoint without a stream is passed over, and named if no other is left', async (t) => {
+  const proxy = await serve(t, plain(200, '"a"'));
+  assert.equal(await next(watch([proxy, await serve(t, open(value(1, 'b')))])), 'b');
+  await assert.rejects(next(watch(proxy)), { name: 'Refused', message: /header Accept/ });
   await assert.rejects(next(watch(await serve(t, plain(404, '<html>')))), {
     name: 'Refused',
     message: /status 404/,
