@@ -109,7 +109,7 @@ impl Client {
 
 /// Whether the query may have broken the copy that was asked.
 fn may_be_from_copy(error: &QueryError) -> bool {
-    matches!(error, QueryError::Unavailable { .. }) && !error.lacks_leader()
+    matches!(error, QueryError::Unavailable { .. })
 }
 
 #[cfg(test)]
@@ -120,7 +120,8 @@ mod tests {
     #[test]
     fn recorded_lack_of_a_leader_does_not_blame_the_query() {
         for (name, expected) in [("refusal/no-leader", false), ("status/ended", true)] {
-            let error = QueryError::Unavailable { reason: sentence(name).to_owned() };
+            let sent = QueryError::Unavailable { reason: sentence(name).to_owned() };
+            let error = serde_json::from_value(serde_json::json!(sent)).unwrap();
             assert_eq!(may_be_from_copy(&error), expected, "{name}");
         }
     }

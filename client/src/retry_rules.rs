@@ -5,7 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use protocol::client::operation::OperationError;
-use protocol::client::{CommandId, LeaderHint, QueryError, SubmitError, WatchError};
+use protocol::client::{CommandId, DeclineCode, LeaderHint, QueryError, SubmitError, WatchError};
 use protocol::wire::ConnectError;
 use protocol::wire::{Endpoint, HelloError, HelloRefusal};
 use tarpc::client::RpcError;
@@ -66,16 +66,23 @@ pub(crate) struct AttemptError {
     pub(crate) next: Next,
     /// Description for users.
     pub(crate) reason: String,
+    /// Whether the sequence number belongs to another command.
+    pub(crate) is_number_reused: bool,
 }
 
 impl AttemptError {
     fn not_applied(next: Next, reason: impl Into<String>) -> Self {
-        Self { certainty: Certainty::NotApplied, next, reason: reason.into() }
+        Self {
+            certainty: Certainty::NotApplied,
+            next,
+            reason: reason.into(),
+            is_number_reused: false,
+        }
     }
 
     fn unknown(reason: impl Into<String>) -> Self {
         let next = Next::OtherNode(None);
-        Self { certainty: Certainty::Unknown, next, reason: reason.into() }
+        Self { certainty: Certainty::Unknown, next, reason: reason.into(), is_number_reused: false }
     }
 
     /// No connection, so nothing was sent. `ours` is the expected cluster id.
@@ -189,14 +196,23 @@ impl From<SubmitError> for AttemptError {
                 } else {
                     Next::Pause
                 };
-                return Self { certainty, next, reason: reason.clone() };
+                return Self { certainty, next, reason: reason.clone(), is_number_reused: false };
             }
             SubmitError::Unknown { reason } => return Self::unknown(reason.as_str()),
             SubmitError::Denied(denied) => {
                 Next::Stop(Refusal::Denied { reason: denied.to_string() })
             }
-            SubmitError::Refused { reason } if error.is_not_allowed() => not_allowed(reason),
-            SubmitError::Refused { reason } => Next::Stop(Refusal::Machine(reason.clone().into())),
+            SubmitError::Declined { code: DeclineCode::NotAllowed, reason } => not_allowed(reason),
+            SubmitError::Declined { code: DeclineCode::SequenceReused, reason } => {
+                let next = Next::Stop(Refusal::Machine(reason.clone().into()));
+                return Self {
+                    is_number_reused: true,
+                    ..Self::not_applied(next, error.to_string())
+                };
+            }
+            SubmitError::Refused { reason } | SubmitError::Declined { reason, .. } => {
+                Next::Stop(Refusal::Machine(reason.clone().into()))
+            }
         };
         Self::not_applied(next, error.to_string())
     }
@@ -214,12 +230,14 @@ impl From<QueryError> for AttemptError {
             QueryError::TooLarge { bytes, limit } => {
                 Next::Stop(Refusal::TooLarge { bytes: *bytes, limit: *limit })
             }
-            QueryError::Unavailable { reason } => return Self::unknown(reason.as_str()),
+            QueryError::Unavailable { reason } | QueryError::NoLeader { reason } => {
+                return Self::unknown(reason.as_str());
+            }
             QueryError::MachineFails { reason } => {
                 let next = Next::Stop(Refusal::Machine(reason.clone().into()));
                 return Self { next, ..Self::unknown(reason.as_str()) };
             }
-            QueryError::Refused { reason } if error.is_not_allowed() => not_allowed(reason),
+            QueryError::NotAllowed { reason } => not_allowed(reason),
             QueryError::Refused { reason } => Next::Stop(Refusal::Machine(reason.clone().into())),
         };
         Self::not_applied(next, error.to_string())
@@ -230,7 +248,7 @@ impl From<WatchError> for AttemptError {
     fn from(error: WatchError) -> Self {
         let next = match &error {
             WatchError::Compacted { first } => Next::Stop(Refusal::Compacted { first: *first }),
-            WatchError::Unavailable { reason } if error.is_not_allowed() => not_allowed(reason),
+            WatchError::NotAllowed { reason } => not_allowed(reason),
             WatchError::Unavailable { .. } => Next::OtherNode(None),
         };
         Self::not_applied(next, error.to_string())
@@ -287,6 +305,8 @@ pub(crate) struct History {
     latest: BTreeMap<Endpoint, String>,
     /// Whether the last attempt was refused because the node was busy.
     busy: bool,
+    /// As in the last attempt.
+    is_number_reused: bool,
 }
 
 impl History {
@@ -294,6 +314,7 @@ impl History {
         let was_committed = self.certainty.is_committed();
         self.certainty = self.certainty.and(failure.certainty);
         self.busy = failure.next == Next::Pause;
+        self.is_number_reused = failure.is_number_reused;
         if failure.certainty.is_committed() && !was_committed {
             self.latest.clear();
         }
@@ -328,9 +349,7 @@ impl FailedRequest {
     #[must_use]
     pub(crate) fn after_earlier_attempt(mut self) -> Self {
         // If the number belongs to another command, no attempt of this one was applied.
-        let is_reused = matches!(&self.refusal, Some(Refusal::Machine(reason))
-            if SubmitError::Refused { reason: String::from_utf8_lossy(reason).into() }.is_sequence_reused());
-        if !is_reused {
+        if !self.history.is_number_reused {
             self.history.certainty = self.history.certainty.and(Certainty::Unknown);
         }
         self

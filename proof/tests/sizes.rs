@@ -43,7 +43,7 @@ const OWN_LIMITS: [(&str, &str, Size); 13] = [
     // These are lists of independent values, with hardly a method.
     ("Settings", "raft/src/settings.rs", Size { fields: 60, methods: 10 }),
     ("Config", "raft/src/settings/checks.rs", Size { fields: 50, methods: 13 }),
-    ("Metrics", "raft/src/counters.rs", Size { fields: 40, methods: 10 }),
+    ("Metrics", "raft/src/observe/counters.rs", Size { fields: 40, methods: 10 }),
     (
         "Answer",
         "state-machine/src/programs/subprocess/message.rs",
@@ -257,7 +257,7 @@ fn no_file_outgrows_its_limit() {
 
 #[test]
 fn metrics_hold_no_channel_and_no_shared_state() {
-    let text = &sources("src")[Path::new("raft/src/counters.rs")];
+    let text = &sources("src")[Path::new("raft/src/observe/counters.rs")];
     let (_, fields) = text.split_once("pub struct Metrics {").expect("the type is there");
     let fields = fields.lines().take_while(|line| *line != "}");
     // Some public fields still hold shared state.
@@ -269,7 +269,7 @@ fn metrics_hold_no_channel_and_no_shared_state() {
             |types: [&str; 2]| types.iter().any(|it| line.ends_with(&format!(": {it},")));
         assert!(
             has_type(["Counter", "Histogram"]) || is_private && has_type(["AtomicU64", "Instant"]),
-            "`{}` in `Metrics` is no metric. What tasks tell each other belongs in raft/src/reports.rs.",
+            "`{}` in `Metrics` is no metric. What tasks tell each other belongs in raft/src/observe/reports.rs.",
             line.trim()
         );
     }

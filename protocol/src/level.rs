@@ -50,8 +50,6 @@ pub const SOUND_TABLES: Level = 8;
 /// The key-value store is the same up to this level, whichever level it names.
 pub const FIRST_OF_STORE: Level = 2;
 
-const SUFFIX: &str = "+level.";
-
 /// What a node says about levels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelStatus {
@@ -63,43 +61,10 @@ pub struct LevelStatus {
     pub known: Option<Level>,
 }
 
-/// Returns the [version](crate::machine::Info::version) of the key-value store, with its level.
-pub fn store_version() -> String {
-    added_to(env!("CARGO_PKG_VERSION"))
-}
-
-/// Returns a version that names the level of this build, too.
-pub fn added_to(version: &str) -> String {
-    format!("{version}{SUFFIX}{KNOWN}")
-}
-
 /// Returns why a command is refused.
 #[doc(hidden)]
 pub fn lacking(needed: Level, cluster: Level) -> String {
     format!(
         "this command needs level {needed}, but the cluster has level {cluster}: upgrade all nodes, and release the level if you hold it"
     )
-}
-
-/// Returns the highest level that a key-value store with this version knows.
-pub fn of_store(version: &str) -> Level {
-    named_in(version).max(FIRST_OF_STORE)
-}
-
-/// Returns the level that a version names. State machines that name none know level 1.
-pub fn named_in(version: &str) -> Level {
-    let level = version.rsplit_once(SUFFIX).and_then(|(_, rest)| rest.split('+').next());
-    level.and_then(|level| level.parse().ok()).unwrap_or(1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn version_of_the_store_names_its_level() {
-        let versions = [&store_version(), "0.1.0", "3.0.0+level.12+program.ab", "3.0.0+level.x"];
-        assert_eq!(versions.map(named_in), [KNOWN, 1, 12, 1]);
-        assert_eq!(["0.1.0+level.1", "3.0.0+level.12"].map(of_store), [FIRST_OF_STORE, 12]);
-    }
 }

@@ -4,13 +4,14 @@
 //! |---|---|
 //! | [`wire`] | connections: endpoints, the hello, the codec |
 //! | [`machine`] | RPCs from `raft` to a state machine |
+//! | `tables` | what only a program with tables needs: its commands, its refusals, and running them once |
 //! | [`member`] | RPCs of the gossip daemon |
 //! | [`client`] | RPCs from clients to `raft` |
 //! | [`kv`] | commands and answers of the key-value store |
 //! | [`etcd`] | revisions, leases and history of that store, in the messages of etcd's API |
 //! | [`level`] | which entries, formats and rules a cluster uses |
 //! | `compat` | what the texts in messages mean |
-//! | `internal` | what only Outrigger's own crates need: the orders from `raft` to tables |
+//! | `internal` | what only Outrigger's own crates need |
 //! | `release` | the number of this release, and its commit |
 //! | [`keys`] | the key that all nodes of a cluster share |
 //! | [`token`] | rights of clients on other machines; how a new node gets the key |
@@ -52,6 +53,8 @@ pub mod shortage;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod spelling;
 mod system;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod tables;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod task;
 #[cfg_attr(not(clippy), doc(hidden))]

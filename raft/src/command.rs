@@ -7,7 +7,7 @@
 //! | 9 | 8 | session, big-endian; 0 = none. 2: a random number for the id of the new session |
 //! | 17 | 8 | sequence number, big-endian. 6, for `kv`: the index that keys of format 1 get. 7, from level 2 on: how far the time goes back |
 //! | 25 | 8 | `acked_below`: the client has all answers with a lower sequence number, big-endian |
-//! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; 8: the level, 2 bytes, big-endian; 9: the version, and the first entry that it applies or 0 for the next one, and for a rollback the version that it takes back, all big-endian; 10: the event, as JSON, or from level 11 on an [edit](protocol::internal::edits); 12: its name and fields, as JSON; 13: protobuf; else nothing |
+//! | 33 | … | 1: the command; 2: the session's time to live in milliseconds, big-endian, or nothing = the default; 5: the index of the entry, big-endian; 6: the type of the state machine; 8: the level, 2 bytes, big-endian; 9: the version, and the first entry that it applies or 0 for the next one, and for a rollback the version that it takes back, all big-endian; 10: the event, as JSON, or from level 11 on an [edit](protocol::tables::edits); 12: its name and fields, as JSON; 13: protobuf; else nothing |
 //!
 //! A caller stands between the header and the rest: its length (1 byte), and its text.
 //!

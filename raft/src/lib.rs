@@ -48,10 +48,9 @@
 //! | [`pipeline`] | the two stages of every command, the link to the state machine |
 //! | `checks` | whether the copy of this node is right: results, checksums, the entry that breaks the program |
 //! | `control` | what watches the cluster and decides: level, upgrades, timers, quota and more |
-//! | `reports` | what tasks and handlers tell each other, apart from the events of the pipeline |
-//! | [`counters`], [`fatal`], [`backoff`], `chores`, `sorted_queue` | what all tasks use |
+//! | [`observe`] | what the node knows about itself: the reports that tasks share, its metrics, and its history |
+//! | [`fatal`], [`backoff`], `chores`, `sorted_queue` | what all tasks use |
 //! | `intake` | where commands wait while the node has enough in progress |
-//! | `activity`, `decisions` | the last commands, for the page; the history, for `explain` |
 //! | [`membership`] | identity of the node; which change of the members comes next |
 //! | [`snapshots`] | the snapshot files |
 //! | `shown`, [`session`], [`command`] | entries for people; the table that recognises retries; the header of an entry |
@@ -62,7 +61,6 @@
 //! Start reading at [`consensus`], which depends on no other module. Continue with [`pipeline`].
 //! [`process::run`] connects all parts.
 
-mod activity;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod api;
 #[cfg_attr(not(clippy), doc(hidden))]
@@ -76,13 +74,12 @@ pub mod command;
 pub mod consensus;
 mod control;
 #[cfg_attr(not(clippy), doc(hidden))]
-pub mod counters;
-mod decisions;
-#[cfg_attr(not(clippy), doc(hidden))]
 pub mod fatal;
 mod intake;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod membership;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod observe;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod offline;
 mod old_levels;
@@ -95,7 +92,6 @@ pub mod process;
 #[cfg(test)]
 #[path = "../../proof/tests/messages/recorded.rs"]
 mod recorded;
-mod reports;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod session;
 pub mod settings;

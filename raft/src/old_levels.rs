@@ -3,8 +3,8 @@
 //! No such entry is written, but the logs and archives of earlier releases have them. Each must do in a replay what it did
 //! then. No other module of this crate knows what a level below the floor has brought.
 
-use protocol::compat::Capabilities;
 use protocol::level::{Level, PAUSES, SOUND_TABLES};
+use protocol::machine::Capabilities;
 use protocol::machine::timers;
 
 const MARKS_LEVEL: Level = 4;

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use protocol::client::log::Line;
 use protocol::client::overview::size_text;
 use protocol::client::{CommittedEntry, EntryKind};
-use protocol::internal::edits::Edit;
 use protocol::machine::agenda::Event;
+use protocol::tables::edits::Edit;
 
 use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{Entry, LogId, Membership, NodeId, Payload};

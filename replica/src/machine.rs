@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::compat::Worded;
-use protocol::machine::calls::Trace;
 use protocol::machine::timers::{Listing, Selection};
-use protocol::machine::{self as contract, LogId, ValidationResult};
+use protocol::machine::{self as contract, LogId, Trace, ValidationResult};
 use state_machine::machine::attachment::Attachment;
 use state_machine::machine::{
     Agenda, Attempt, CommandResult, Comparable, Effect, Entry, Listed, Machine, MachineError,

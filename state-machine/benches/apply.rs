@@ -14,7 +14,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use protocol::machine::MAX_APPLIES_IN_FLIGHT;
-use protocol::machine::entries::EntryBlob;
+use protocol::machine::entries::EntryBatch;
 
 use support::{Daemon, Raft, blob};
 
@@ -72,7 +72,7 @@ async fn run(program: &str, machine: &str, keys: u64, batch_entries: u64) {
     println!("{machine:>10} {keys:>10} {batch_entries:>16} {per_second:>12.0} {cpu:>14.1}");
 }
 
-fn random_puts(keys: u64, count: u64, seed: &mut u64) -> EntryBlob {
+fn random_puts(keys: u64, count: u64, seed: &mut u64) -> EntryBatch {
     let put = |_| {
         *seed =
             seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
-use protocol::machine::entries::{Entry, EntryBlobBuilder, EntryHeader, EntryKind};
+use protocol::machine::entries::{Entry, EntryBatchBuilder, EntryHeader, EntryKind};
 use protocol::machine::{
     Apply, Attach, BeginRestore, CONTRACT_VERSION, CommandResult, FinishRestore, Info,
     RestoreError, WriteRestore,
@@ -44,7 +44,7 @@ pub(crate) fn entries<C: AsRef<[u8]>>(term: u64, commands: &[C]) -> Vec<Entry> {
 
 /// Returns a batch of boot 1 with these [`entries`].
 pub(crate) fn batch<C: AsRef<[u8]>>(term: u64, first_index: u64, commands: &[C]) -> Apply {
-    let mut builder = EntryBlobBuilder::new();
+    let mut builder = EntryBatchBuilder::new();
     for Entry { header, command } in entries(term, commands) {
         builder.push(&header, &command);
     }

@@ -6,9 +6,9 @@ use anyhow::anyhow;
 use clap::Args;
 use protocol::client::effects::EffectsRequest;
 use protocol::client::operator::Request;
-use protocol::internal::brakes::{Brakes, Rollback, subject};
 use protocol::internal::this_user;
 use protocol::machine::versions::{ProgramStatus, Version};
+use protocol::tables::brakes::{Brakes, Rollback, subject};
 use serde_json::json;
 use tokio::time::sleep;
 

@@ -6,13 +6,13 @@ use clap::Subcommand;
 use protocol::client::backups::age_text;
 use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus, WaitingEffect};
 use protocol::client::operator::Request;
-use protocol::internal::brakes::Brakes;
-use protocol::internal::edits::{Bulk, MAX_SELECTED};
-use protocol::internal::functions::Functions;
-use protocol::internal::later_effects::LaterEffect;
 use protocol::internal::shortened;
 use protocol::machine::agenda::Position;
 use protocol::machine::failure::one_line;
+use protocol::tables::brakes::Brakes;
+use protocol::tables::edits::{Bulk, MAX_SELECTED};
+use protocol::tables::functions::Functions;
+use protocol::tables::later_effects::LaterEffect;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

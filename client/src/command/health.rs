@@ -10,9 +10,9 @@ use protocol::client::health::{self as contract, Health, Topic};
 use protocol::client::operator::{Operator, Request};
 use protocol::client::schedules::Schedules;
 use protocol::compat::MachineState;
-use protocol::internal::lineage::Commit;
 use protocol::level::LevelStatus;
 use protocol::machine::versions::{ProgramStatus, Stage};
+use protocol::tables::lineage::Commit;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 

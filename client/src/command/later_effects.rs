@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use anyhow::anyhow;
 use protocol::client::operator::{Operator, Request};
-use protocol::internal::later_effects::{LaterEffect, summary};
+use protocol::tables::later_effects::{LaterEffect, summary};
 use serde_json::json;
 
 use super::error::CliError;

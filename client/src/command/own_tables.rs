@@ -1,4 +1,4 @@
-//! Reads the node's own tables with SQL, and changes them with [edits](protocol::internal::edits).
+//! Reads the node's own tables with SQL, and changes them with [edits](protocol::tables::edits).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,11 +7,11 @@ use anyhow::anyhow;
 use protocol::client::archive::Base64;
 use protocol::client::operator::{Operator, Request};
 use protocol::compat::lacks_leader;
-use protocol::internal::edits::{Edit, Edited};
-use protocol::internal::functions::Functions;
 use protocol::internal::shortened;
 use protocol::machine::agenda::Position;
-use protocol::machine::tables::{self, SQL_QUERY};
+use protocol::tables::edits::{Edit, Edited};
+use protocol::tables::functions::Functions;
+use protocol::tables::{self, SQL_QUERY};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -8,10 +8,10 @@ use std::str::FromStr;
 
 use clap::Args;
 use protocol::client::operator::Request;
-use protocol::internal::brakes::Brakes;
-use protocol::internal::edits::{Bulk, Edit, Handled, MAX_SELECTED};
 use protocol::machine::agenda::Position;
 use protocol::machine::versions::Version;
+use protocol::tables::brakes::Brakes;
+use protocol::tables::edits::{Bulk, Edit, Handled, MAX_SELECTED};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -5,9 +5,9 @@ use std::io::{self, IsTerminal, Write};
 use clap::Args;
 use protocol::client::archive::Base64;
 use protocol::client::operator::Request;
-use protocol::internal::edits::{Edit, Edited};
 use protocol::internal::{LAST_PAGE, MORE_PAGES, this_user};
-use protocol::machine::tables::{self, Invocation, SQL_QUERY};
+use protocol::tables::edits::{Edit, Edited};
+use protocol::tables::{self, Invocation, SQL_QUERY};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

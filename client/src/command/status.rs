@@ -8,8 +8,8 @@ use protocol::client::health::Health;
 use protocol::client::operator::{Operator, Request};
 use protocol::client::schedules::Schedules;
 use protocol::compat::{MachineState, Role};
-use protocol::internal::lineage::Lineage;
 use protocol::level::LevelStatus;
+use protocol::tables::lineage::Lineage;
 use protocol::wall_clock_ms;
 use serde_json::{Value, json};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::anyhow;
 use clap::{Args, Subcommand};
 use protocol::client::operator::{CallError, Operator, Request, Timers};
-use protocol::internal::edits::Edit;
 use protocol::machine::timers::{Listing, MAX_EVENTS, MAX_LISTED, Selection, Work};
+use protocol::tables::edits::Edit;
 use serde_json::{Value, json};
 
 use super::error::CliError;

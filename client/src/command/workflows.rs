@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use clap::{Args, Subcommand, ValueEnum};
-use protocol::internal::edits::{self, Bulk, Edit};
+use protocol::tables::edits::{self, Bulk, Edit};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Finds the [effects](protocol::internal::later_effects) that an archive shows after the moment of a restore.
+//! Finds the [effects](protocol::tables::later_effects) that an archive shows after the moment of a restore.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -8,9 +8,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use protocol::client::log::{Line, Moment};
-use protocol::internal::later_effects::{FILE, LaterEffect, State, summary};
-use protocol::internal::orders::Run;
 use protocol::machine::agenda::Position;
+use protocol::tables::execution::Run;
+use protocol::tables::later_effects::{FILE, LaterEffect, State, summary};
 use raft::archive::{Archive, Restored, WithResults, outcomes_after};
 use state_machine::tables::{Logged, PlannedEffect};
 

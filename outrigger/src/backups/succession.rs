@@ -9,8 +9,8 @@ use anyhow::{Result, anyhow, bail, ensure};
 use bucket::{Address, Bucket, Error};
 use protocol::client::archive::Point;
 use protocol::client::log::Moment;
-use protocol::internal::lineage::Succession;
 use protocol::internal::this_user;
+use protocol::tables::lineage::Succession;
 use protocol::wall_clock_ms;
 use serde::{Deserialize, Serialize};
 

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use anyhow::{Result, anyhow, ensure};
 use clap::Args;
 use protocol::client::log::Moment;
-use protocol::internal::edits::{Keys, Merge, Part, Taken, Tally};
 use protocol::machine::failure::one_line;
+use protocol::tables::edits::{Keys, Merge, Part, Taken, Tally};
 use state_machine::tables::sources::{ReturningRows, RowRequest};
 
 use super::editor::{Editor, select};

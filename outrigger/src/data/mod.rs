@@ -5,7 +5,7 @@
 //! | `import`, `export`, `purge` | the commands with these names |
 //! | `past` | `as-of`, `unpack`, `log --archive`, `log --results`, and `bring-back` for keys |
 //! | `bring_back` | `bring-back` for rows |
-//! | `editor` | sends [edits](protocol::internal::edits) to whichever node leads |
+//! | `editor` | sends [edits](protocol::tables::edits) to whichever node leads |
 
 mod bring_back;
 mod editor;

@@ -10,7 +10,7 @@ use anyhow::{Result, anyhow};
 use clap::Args;
 use protocol::client::operator::Request;
 use protocol::compat::Seat;
-use protocol::internal::edits::{Edit, Purged};
+use protocol::tables::edits::{Edit, Purged};
 use protocol::wire::MAX_DEADLINE;
 use raft_client::{Endpoint, NodeStatus};
 use serde::de::DeserializeOwned;

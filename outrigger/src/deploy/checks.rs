@@ -2,8 +2,8 @@
 
 use anyhow::{Result, anyhow, bail, ensure};
 use protocol::client::log::{Moment, utc};
-use protocol::internal::lineage::Succession;
 use protocol::keys::ClusterKeys;
+use protocol::tables::lineage::Succession;
 use raft_client::MemberStatus;
 
 use super::hosts::{self, Host, each};

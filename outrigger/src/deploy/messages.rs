@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use protocol::client::health::Health;
-use protocol::internal::lineage::Commit;
 use protocol::machine::versions::Version;
+use protocol::tables::lineage::Commit;
 use raft_client::{MemberStatus, NodeStatus};
 use serde::{Deserialize, Serialize};
 
@@ -78,7 +78,7 @@ pub(super) enum Request {
     HoldWeb { release: String, lasts: bool },
     /// Waits for the web server of this release, or else for the present one. Returns why it does not work.
     AwaitWeb { release: Option<String> },
-    /// Returns the [numbers](protocol::internal::functions::Functions) of this node.
+    /// Returns the [numbers](protocol::tables::functions::Functions) of this node.
     Functions,
     /// Runs a command of `outrigger` for the cluster of this host, and returns its output.
     Run(Vec<String>),

@@ -44,7 +44,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
-use protocol::internal::lineage::Commit;
+use protocol::tables::lineage::Commit;
 use ring::digest::{Context, SHA256};
 use tokio::sync::oneshot;
 

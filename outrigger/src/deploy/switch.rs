@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
-use protocol::internal::functions::Functions;
 use protocol::machine::versions::Version;
+use protocol::tables::functions::Functions;
 use serde::{Deserialize, Serialize};
 
 use super::hosts::{self, Host, each};

@@ -14,7 +14,7 @@
 //! A rollback cannot undo what the new version has written. So the cluster [goes back](Conduct::must_go_back) by itself
 //! only if a command or a query that has worked before now fails five times, and has no success during the watch.
 
-use protocol::internal::functions::{Function, Functions, Kind};
+use protocol::tables::functions::{Function, Functions, Kind};
 
 /// So many failures without a success take a version back. Fewer can be those of one bad request.
 /// A function that had so many in a row before the deployment does not count as working.
@@ -241,7 +241,7 @@ fn newest_error(all: &Functions, function: &Function) -> String {
 
 #[cfg(test)]
 mod tests {
-    use protocol::internal::functions::Counts;
+    use protocol::tables::functions::Counts;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use protocol::internal::lineage::Commit;
+use protocol::tables::lineage::Commit;
 
 /// Returns the exit code, and the output.
 fn run(directory: &Path, words: &[&OsStr]) -> Option<(i32, String)> {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use protocol::client::operator::{CallError, Operator, Request};
-use protocol::internal::brakes::Brakes;
-use protocol::internal::lineage::{Commit, Lineage};
 use protocol::machine::versions::Version;
+use protocol::tables::brakes::Brakes;
+use protocol::tables::lineage::{Commit, Lineage};
 use raft_client::Options;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use protocol::internal::deeds::{Deed, Deeds, Fields, KEY_ID, Kind};
+use protocol::tables::deeds::{Deed, Deeds, Fields, KEY_ID, Kind};
 use serde_json::{Value, json};
 
 use super::differences::one_line;

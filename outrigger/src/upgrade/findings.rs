@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
-use protocol::internal::deeds::Deeds;
-use protocol::internal::functions::{Counts, Kind};
-use protocol::internal::orders::Cause;
 use protocol::level::Level;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
-use protocol::machine::inspection::Unfit;
-use protocol::machine::tables::{Invocation, Refusal, UNKNOWN_NAME};
+use protocol::tables::deeds::Deeds;
+use protocol::tables::execution::Cause;
+use protocol::tables::functions::{Counts, Kind};
+use protocol::tables::inspection::Unfit;
+use protocol::tables::{Invocation, Refusal, UNKNOWN_NAME};
 use state_machine::tables::Logged;
 
 use super::comparison::{Comparison, Failure};

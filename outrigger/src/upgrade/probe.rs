@@ -6,8 +6,8 @@
 
 use anyhow::{Context, Result, bail};
 use protocol::client::operator::{Operator, Request};
-use protocol::internal::brakes::Brakes;
 use protocol::machine::versions::FailedCheck;
+use protocol::tables::brakes::Brakes;
 use raft_client::Options;
 
 use super::comparison::Terms;

@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use protocol::internal::proof::Proof;
-use protocol::machine::tables::SQL_QUERY;
 use protocol::machine::versions::Version;
+use protocol::tables::SQL_QUERY;
+use protocol::tables::proof::Proof;
 use raft_client::{Client, Error};
 use serde_json::json;
 use state_machine::tables::note_trial;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use protocol::compat::MachineState;
-use protocol::machine::tables::SIZE_QUERY;
 use protocol::machine::versions::{Offer, ProgramStatus, Stage, Version};
+use protocol::tables::SIZE_QUERY;
 use raft_client::{Client, DEFAULT_SNAPSHOT_TIMEOUT};
 use state_machine::bytes_of_tables;
 use tokio::task::JoinSet;

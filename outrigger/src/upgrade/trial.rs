@@ -7,27 +7,23 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
-use prost::Message as _;
-use protocol::compat::{Capabilities, MachineRequest, MachineState};
-use protocol::internal::functions::Functions;
-use protocol::internal::orders::{Answer, Batch, Order, Piece, Ran, Repeated, Repetition, Run};
-use protocol::internal::proof::{self, Proof};
 use protocol::level::Level;
 use protocol::machine::agenda::{Position, Report, Review};
-use protocol::machine::calls::{Call, Description};
-use protocol::machine::entries::{Entry, EntryBlobBuilder};
-use protocol::machine::failure::RESTARTS;
-use protocol::machine::inspection::{self, Inspection};
+use protocol::machine::entries::{Entry, EntryBatchBuilder};
 use protocol::machine::snapshot as stream;
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::{Version, VersionServiceClient};
 use protocol::machine::{
-    self as contract, Apply, Attach, AttachError, BeginRestore, BeginSnapshot, CONTRACT_VERSION,
-    CommandResult, FinishRestore, Info, MAX_CHUNK_BYTES, Query, ReadSnapshot, Restoring,
-    StateMachineServiceClient, WriteRestore, agenda,
+    self as contract, Apply, Attach, AttachError, BeginRestore, BeginSnapshot, Capabilities,
+    CommandResult, FinishRestore, Info, MAX_CHUNK_BYTES, ReadSnapshot, Reads, Restoring,
+    StateMachineServiceClient, WriteRestore,
 };
-use protocol::wire::{Connection, Endpoint, MAX_DEADLINE};
+use protocol::tables::execution::{Ran, Repetition, Run, RunRequest};
+use protocol::tables::functions::Functions;
+use protocol::tables::inspection::Inspection;
+use protocol::tables::proof::Proof;
+use protocol::wire::{Connection, Endpoint, Json, MAX_DEADLINE};
 use raft::consensus::LogId;
 use raft::snapshots::storage::SnapshotReader;
 use state_machine::machine::Callers;
@@ -69,24 +65,18 @@ impl Trial {
         let endpoint = Endpoint::Unix(socket.clone());
         let machine = contract::connect(&endpoint, origin, NODE, BOOT, APPLY_LIMIT).await?;
         let trial = Self { _owner: None, machine, socket, origin, can: Capabilities::default() };
-        if is_alone {
-            let order = Piece::of(&Order::KeepTables(true).into_bytes(), 0, BOOT);
-            trial.ask(MachineRequest::Call(Call::Order(order))).await?;
-        }
-        let info =
-            trial.attach_while(|reason| MachineState::of(reason) == MachineState::Starting).await?;
-        Ok(Self { can: Capabilities::of(&info.name, &info.version), ..trial })
+        let request = Attach { keeps_tables: is_alone, ..trial.attach_request() };
+        let info = trial.machine.client.attach(within(STALL_LIMIT), request).await??;
+        Ok(Self { can: info.can, ..trial })
     }
 
-    /// Tries again while the program does not run, for a reason that `may_pass`.
-    async fn attach_while(&self, may_pass: fn(&str) -> bool) -> Result<Info> {
+    /// Waits until the program runs again, because a run may have ended it.
+    async fn restart(&self) -> Result<()> {
         let since = Instant::now();
         loop {
             match self.attach(STALL_LIMIT).await? {
-                Ok(info) => return Ok(info),
-                Err(AttachError::NotRunning { reason, .. })
-                    if may_pass(&reason) && since.elapsed() < STALL_LIMIT =>
-                {
+                Ok(_) => return Ok(()),
+                Err(AttachError::NotRunning(_)) if since.elapsed() < STALL_LIMIT => {
                     tokio::time::sleep(INTERVAL).await;
                 }
                 Err(error) => bail!(error),
@@ -105,31 +95,24 @@ impl Trial {
 
     /// Returns what its program runs on.
     pub(super) async fn surroundings(&self) -> Result<Surroundings> {
-        Ok(self.describe().await?.surroundings)
+        Ok(self.attach(APPLY_LIMIT).await??.program.surroundings)
     }
 
     /// Whether it may run on its data. Tables that have run without the edition admit only a version that names it.
     pub(super) async fn is_admitted(&self) -> Result<bool> {
-        Ok(self.describe().await?.not_admitted.is_none())
-    }
-
-    async fn describe(&self) -> Result<Description> {
-        let answer = self.ask(MachineRequest::Call(Call::Describe(BOOT))).await?;
-        Description::decode(answer).context("its description is invalid")
+        Ok(self.attach(APPLY_LIMIT).await??.program.not_admitted.is_none())
     }
 
     /// Whether it lists its timers, fires one on request, and tells what it has refused.
     pub(super) fn lists_timers(&self) -> bool {
-        self.can.keeps_failed_work && self.can.takes_timers_call
+        self.can.keeps_failed_work
     }
 
     /// Returns a line for each thing that the author of a program with tables should look at.
     pub(super) async fn warnings(&self) -> String {
-        let query =
-            Query { boot: BOOT, min_applied_index: 0, query: state_machine::WARNINGS_QUERY.into() };
         if self.can.has_tables
             && let Ok(CommandResult::Done(lines)) =
-                self.call(self.machine.client.query(within(APPLY_LIMIT), query)).await
+                self.read(Reads::one(BOOT, state_machine::WARNINGS_QUERY)).await
         {
             return String::from_utf8_lossy(&lines).into_owned();
         }
@@ -145,22 +128,16 @@ impl Trial {
         if !self.can.has_tables {
             return Ok(None);
         }
-        let query = Query { boot: BOOT, min_applied_index: 0, query: inspection::QUERY.into() };
-        match self.call(self.machine.client.query(within(APPLY_LIMIT), query)).await? {
-            CommandResult::Done(found) => Ok(serde_json::from_slice(&found)?),
-            CommandResult::Refused(_) | CommandResult::Skipped => Ok(None),
-        }
+        self.call(self.machine.client.inspect_work(within(APPLY_LIMIT), BOOT)).await
     }
 
     /// Replays all workflows that wait. The state stays as it is.
     pub(super) async fn prove(&self) -> Result<Proof> {
         let mut proof = Proof::default();
         while !proof.is_complete {
-            let query = format!("{} {}", proof::QUERY, serde_json::json!(proof)).into();
-            let answer = self
-                .ask(MachineRequest::Read(Query { boot: BOOT, min_applied_index: 0, query }, None))
+            proof = self
+                .call(self.machine.client.replay_workflows(within(APPLY_LIMIT), BOOT, proof))
                 .await?;
-            proof = serde_json::from_slice(&answer)?;
         }
         Ok(proof)
     }
@@ -217,7 +194,7 @@ impl Trial {
     }
 
     async fn begin_restore(&self, applied_term: u64, applied_index: u64) -> Result<Restoring> {
-        let begin = BeginRestore { boot: BOOT, applied_term, applied_index };
+        let begin = BeginRestore { boot: BOOT, applied_term, applied_index, level: None };
         self.call(self.machine.client.begin_restore(within(MAX_DEADLINE), begin)).await
     }
 
@@ -244,10 +221,10 @@ impl Trial {
         callers: &Callers,
     ) -> Result<Vec<CommandResult>> {
         assert!(!self.can.has_tables, "tables run an entry, and repeat its writes");
-        let mut batch = EntryBlobBuilder::new();
+        let mut batch = EntryBatchBuilder::new();
         for (index, entry) in (first_index..).zip(entries) {
             let entry = entry.for_machine(self.can.has_agenda);
-            if let Some(name) = callers.of(index).filter(|_| self.can.takes_callers) {
+            if let Some(name) = callers.of(index).filter(|_| self.can.has_user_code()) {
                 batch.name_caller(name);
             }
             batch.push(&entry.header, &entry.command);
@@ -264,10 +241,9 @@ impl Trial {
         caller: Option<&str>,
         level: Level,
     ) -> Result<Ran> {
-        let batch = Batch { wants_deeds: true, ..batch_of(index, entry, caller, level) };
+        let batch = RunRequest { wants_deeds: true, ..batch_of(index, entry, caller, level) };
         let ran = self.run_batch(batch).await?;
-        // The run may have ended the program.
-        self.attach_while(|_| true).await?;
+        self.restart().await?;
         Ok(ran)
     }
 
@@ -276,52 +252,31 @@ impl Trial {
         match self.run_batch(batch_of(index, event, None, level)).await?.into_run() {
             Ok(run) => self.repeat(run.repetition(event.header.term, level)).await.map(|()| run),
             Err(setback) => {
-                // The run may have ended the program. If that does not start again, the setback is still the cause.
-                drop(self.attach_while(|_| true).await);
+                // If the program does not start again, the setback is still the cause.
+                drop(self.restart().await);
                 bail!(setback.reason)
             }
         }
     }
 
-    async fn run_batch(&self, batch: Batch) -> Result<Ran> {
-        match self.order(Order::Run(batch)).await? {
-            Some(Answer::Ran(ran)) => Ok(ran),
-            Some(Answer::Repeated(_) | Answer::NotPurged(_)) | None => {
-                bail!("its answer is invalid")
-            }
-        }
+    /// The node limits each call of a program with tables. Their migrations can take long.
+    async fn run_batch(&self, request: RunRequest) -> Result<Ran> {
+        self.call(self.machine.client.run(within(MAX_DEADLINE), BOOT, request)).await
     }
 
     /// Lets its tables execute and commit writes of the log.
     pub(super) async fn repeat(&self, repetition: Repetition) -> Result<()> {
-        match self.order(Order::Repeat(repetition)).await? {
-            Some(Answer::Repeated(Repeated { differs_at: None, .. })) => Ok(()),
-            Some(Answer::Repeated(Repeated { differs_at: Some(entry), .. })) => {
-                bail!("the writes of entry {entry} do not fit")
-            }
-            Some(Answer::Ran(_) | Answer::NotPurged(_)) | None => bail!("its answer is invalid"),
-        }
-    }
-
-    async fn order(&self, order: Order) -> Result<Option<Answer>> {
-        let order = order.into_bytes();
-        let (mut next, mut answer) = (Piece::of(&order, 0, BOOT), Vec::new());
-        loop {
-            // The node limits each call of a program with tables. Their migrations can take long.
-            let request = MachineRequest::Call(Call::Order(next.clone()));
-            let piece = Piece::decode(self.ask_within(MAX_DEADLINE, request).await?)?;
-            answer.extend_from_slice(&piece.bytes);
-            next = match (next.has_more, piece.has_more) {
-                (true, _) => Piece::of(&order, next.end(), BOOT),
-                (false, true) => Piece { boot: BOOT, offset: piece.end(), ..Piece::default() },
-                (false, false) => return Ok(Answer::from_bytes(answer.into())),
-            };
+        let repeated =
+            self.call(self.machine.client.repeat(within(MAX_DEADLINE), BOOT, repetition));
+        match repeated.await?.differs_at {
+            Some(entry) => bail!("the writes of entry {entry} do not fit"),
+            None => Ok(()),
         }
     }
 
     /// Returns the functions of a program with tables, with the calls of this trial.
     pub(super) async fn functions(&self) -> Result<Functions> {
-        Ok(serde_json::from_slice(&self.ask(MachineRequest::Call(Call::Functions(false))).await?)?)
+        Ok(self.call(self.machine.client.functions(within(APPLY_LIMIT), false)).await?.0)
     }
 
     /// Returns the warning of one of these entries. A trial lets a program with its own state drop work that fails, and warn:
@@ -339,46 +294,40 @@ impl Trial {
         if !self.can.has_agenda {
             return Ok(Report::default());
         }
-        let review = MachineRequest::Review(BOOT, Review { list_from, ..Review::default() });
-        Report::of(&CommandResult::Done(self.ask(review).await?)).context("its agenda is invalid")
+        let review = Review { list_from, ..Review::default() };
+        self.call(self.machine.client.review(within(APPLY_LIMIT), BOOT, review)).await
     }
 
     /// Only if it [lists its timers](Self::lists_timers).
     pub(super) async fn timers(&self, selection: Selection) -> Result<Listing> {
-        let listing = self.ask(MachineRequest::Call(Call::Timers(BOOT, selection))).await?;
-        Listing::from_bytes(listing).context("its list of timers is invalid")
+        Ok(self
+            .call(self.machine.client.timers(within(APPLY_LIMIT), BOOT, Json(selection)))
+            .await?
+            .0)
     }
 
     /// Returns a checksum of the state after its last entry, `index`.
-    pub(super) async fn checksum(&self, index: u64) -> Result<Bytes> {
-        self.ask(MachineRequest::Checksum(index)).await
-    }
-
-    async fn ask(&self, request: MachineRequest) -> Result<Bytes> {
-        self.ask_within(APPLY_LIMIT, request).await
-    }
-
-    async fn ask_within(&self, limit: Duration, request: MachineRequest) -> Result<Bytes> {
-        match self.call(self.machine.client.query(within(limit), request.into_query())).await? {
-            CommandResult::Done(answer) => Ok(answer),
-            CommandResult::Refused(reason) => bail!(String::from_utf8_lossy(&reason).into_owned()),
-            CommandResult::Skipped => bail!("no answer"),
-        }
+    pub(super) async fn checksum(&self, index: u64) -> Result<u64> {
+        self.call(self.machine.client.checksum(within(APPLY_LIMIT), BOOT, index)).await
     }
 
     /// Asks the empty query, which many programs answer with a summary of their state.
     pub(crate) async fn query(&self, time_ms: u64) -> Result<CommandResult> {
-        let mut request = Query { boot: BOOT, min_applied_index: 0, query: Bytes::new() };
-        if self.can.has_agenda {
-            request = agenda::Call::QueryAt(request, time_ms).into_query();
-        }
-        self.call(self.machine.client.query(within(APPLY_LIMIT), request)).await
+        let time_ms = self.can.has_agenda.then_some(time_ms);
+        self.read(Reads { time_ms, ..Reads::one(BOOT, Bytes::new()) }).await
+    }
+
+    async fn read(&self, request: Reads) -> Result<CommandResult> {
+        let results = self.call(self.machine.client.read(within(APPLY_LIMIT), request)).await;
+        results?.pop().context("no answer")
+    }
+
+    fn attach_request(&self) -> Attach {
+        Attach::new(self.origin, NODE, BOOT)
     }
 
     async fn attach(&self, limit: Duration) -> Result<Result<Info, AttachError>, RpcError> {
-        let attach =
-            Attach { contract: CONTRACT_VERSION, cluster: self.origin, node: NODE, boot: BOOT };
-        self.machine.client.attach(within(limit), attach).await
+        self.machine.client.attach(within(limit), self.attach_request()).await
     }
 
     async fn call<T, E: Display>(
@@ -391,16 +340,16 @@ impl Trial {
         };
         // Only `attach` says why a program has ended.
         match self.attach(ANSWER_LIMIT).await {
-            Ok(Err(AttachError::NotRunning { reason, .. })) => bail!(reason.replace(RESTARTS, "")),
+            Ok(Err(AttachError::NotRunning(failure))) => bail!(failure.reason),
             Ok(_) | Err(_) => bail!(error),
         }
     }
 }
 
-fn batch_of(index: u64, entry: &Entry, caller: Option<&str>, level: Level) -> Batch {
-    let mut blob = EntryBlobBuilder::new();
+fn batch_of(index: u64, entry: &Entry, caller: Option<&str>, level: Level) -> RunRequest {
+    let mut blob = EntryBatchBuilder::new();
     blob.name_level(level);
     caller.inspect(|name| blob.name_caller(name));
     blob.push(&entry.header, &entry.command);
-    Batch { first_index: index, entries: blob.finish().as_bytes().clone(), ..Batch::default() }
+    RunRequest { first_index: index, entries: blob.finish(), ..RunRequest::default() }
 }

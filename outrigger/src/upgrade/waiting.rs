@@ -14,8 +14,8 @@ use protocol::level::Level;
 use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Agenda, Event, MAX_LISTED_EFFECTS, MAX_WAITING_EFFECTS, Position};
 use protocol::machine::entries::Entry;
-use protocol::machine::inspection::Unfit;
 use protocol::machine::timers::{MAX_LISTED, Selection};
+use protocol::tables::inspection::Unfit;
 use raft::consensus::LogId;
 use state_machine::machine::Callers;
 use state_machine::tables::Logged;
@@ -133,7 +133,7 @@ impl<'a> Preview<'a> {
     }
 
     async fn report(mut self) -> (String, Vec<String>) {
-        if let Err(error) = self.run().await {
+        if let Err(error) = Box::pin(self.run()).await {
             let reason = one_line(format!("{error:#}").as_bytes());
             self.say(&format!(
                 "The dry run is incomplete. Not all waiting timers and effects were tried: {reason}"

@@ -3,15 +3,15 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, EntryKind};
+use protocol::machine::entries::{EntryBatch, EntryBatchBuilder, EntryHeader, EntryKind};
 use protocol::machine::snapshot::SnapshotReader;
 use protocol::machine::{
-    Apply, Attach, BeginRestore, BeginSnapshot, CONTRACT_VERSION, FinishRestore, Notice, Notify,
-    Query, ReadSnapshot, StateMachineServiceRequest as Request, Validate, WriteRestore,
+    Apply, Attach, BeginRestore, BeginSnapshot, FinishRestore, Notice, Notify, ReadSnapshot, Reads,
+    StateMachineServiceRequest as Request, Validate, WriteRestore,
 };
 use state_machine::kv::{Kv, MemoryEngine};
+use state_machine::machine::LogId;
 use state_machine::machine::attachment::MemoryAttachment;
-use state_machine::machine::{LogId, Machine};
 use state_machine::server::host::Host;
 use tarpc::ClientMessage;
 
@@ -34,7 +34,7 @@ fn host() -> KvHost {
 }
 
 fn attach() -> Attach {
-    Attach { contract: CONTRACT_VERSION, cluster: 2, node: 3, boot: BOOT }
+    Attach::new(2, 3, BOOT)
 }
 
 /// Input: frames of requests. The in-memory state machine must not fail, and must count every
@@ -60,7 +60,12 @@ fn call(host: &mut KvHost, id: u64, request: Request) {
     match request {
         Request::Attach { request } => drop(host.attach(&request).unwrap()),
         Request::Apply { request } => drop(host.apply(now, &request, id).unwrap()),
-        Request::Query { request } => drop(host.query(&request).unwrap()),
+        Request::Run { boot, request } => drop(host.run(boot, &request).unwrap()),
+        Request::Repeat { boot, repetition } => drop(host.repeat(boot, &repetition).unwrap()),
+        Request::Review { boot, review } => drop(host.review(boot, &review).unwrap()),
+        Request::Checksum { index, .. } => drop(host.comparable(index).unwrap()),
+        Request::AttachBeside { request } => _ = host.attach_beside(&request),
+        Request::Read { request } => drop(host.read(&request, || true).unwrap()),
         Request::BeginSnapshot { request } => begin_snapshot(host, &request),
         Request::ReadSnapshot { request } => drop(host.pinned_snapshot(now, &request)),
         Request::BeginRestore { request } => drop(host.begin_restore(&request).unwrap()),
@@ -70,6 +75,20 @@ fn call(host: &mut KvHost, id: u64, request: Request) {
         Request::Validate { request } => drop(host.validate(&request).unwrap()),
         // The key-value store cannot start again in this process.
         Request::Discard { request } => drop(host.discard(&request)),
+        // These need tables or timers, or are answered without the host.
+        Request::GoBack { .. }
+        | Request::Ping {}
+        | Request::Timers { .. }
+        | Request::AwaitAttempt { .. }
+        | Request::AwaitWrites { .. }
+        | Request::Functions { .. }
+        | Request::InterruptEffects { .. }
+        | Request::Purge { .. }
+        | Request::IsPurged { .. }
+        | Request::FitsTables { .. }
+        | Request::MissingMigrations { .. }
+        | Request::InspectWork { .. }
+        | Request::ReplayWorkflows { .. } => {}
     }
 }
 
@@ -132,7 +151,7 @@ fn stream_of(host: &KvHost, applied: LogId) -> Vec<u8> {
 
 fn restored(host: &mut KvHost, stream: &[u8], applied: LogId, piece_bytes: usize) -> bool {
     let LogId { term: applied_term, index: applied_index } = applied;
-    let begin = BeginRestore { boot: BOOT, applied_term, applied_index };
+    let begin = BeginRestore { boot: BOOT, applied_term, applied_index, level: None };
     let restore = host.begin_restore(&begin).unwrap().unwrap().restore;
     let mut offset = 0;
     for piece in stream.chunks(piece_bytes) {
@@ -157,8 +176,8 @@ fn fix_checksum(stream: &mut [u8]) {
 }
 
 /// Encodes entries with these commands, starting at index 1.
-fn blob(commands: &[&[u8]]) -> EntryBlob {
-    let mut builder = EntryBlobBuilder::new();
+fn blob(commands: &[&[u8]]) -> EntryBatch {
+    let mut builder = EntryBatchBuilder::new();
     for (number, command) in (1..).zip(commands) {
         let kind = if command.is_empty() { EntryKind::Skip } else { EntryKind::Command };
         let header = EntryHeader { kind, term: 3, time_ms: 1000, session: 7, sequence: number };
@@ -177,8 +196,8 @@ pub(super) fn request_seeds() -> Vec<Vec<u8>> {
     let (bytes, snapshot_bytes) = (Bytes::from(stream.clone()), stream.len() as u64);
     let write =
         WriteRestore { boot, restore: 2, offset: 0, checksum: crc32c::crc32c(&bytes), bytes };
-    let begin = BeginRestore { boot, applied_term: 3, applied_index: 9 };
-    let query = Query { boot, min_applied_index: 2, query: Bytes::from_static(b"GET a") };
+    let begin = BeginRestore { boot, applied_term: 3, applied_index: 9, level: None };
+    let query = Reads { min_applied_index: 2, ..Reads::one(boot, "GET a") };
     let notice = Notice::Leader { term: 3, leader: Some(4), here: true };
     let command = Bytes::from_static(b"INCR a 1");
     let requests = [
@@ -186,7 +205,7 @@ pub(super) fn request_seeds() -> Vec<Vec<u8>> {
         apply(1, &[b"PUT a 1", b"", b"INCR a 3", b"APPEND b xy"]),
         apply(7, &[b"CAS a 4 5", b"DEL b"]),
         apply(5, &[b"PUT a b", b"PUT c d"]),
-        Request::Query { request: query },
+        Request::Read { request: query },
         Request::BeginSnapshot { request: BeginSnapshot { boot } },
         Request::ReadSnapshot { request: ReadSnapshot { boot, snapshot: 1, offset: 0 } },
         Request::BeginRestore { request: begin },
@@ -221,32 +240,17 @@ pub(super) fn restore_seeds() -> Vec<Vec<u8>> {
 
 /// Decodes a batch. An accepted batch must encode to the same bytes.
 pub(super) fn batch(bytes: &[u8]) -> bool {
-    let batch = EntryBlob::from_bytes(Bytes::copy_from_slice(bytes));
+    let batch = EntryBatch::from_bytes(Bytes::copy_from_slice(bytes));
     let Ok(entries) = batch.decode() else { return false };
-    let mut again = Vec::new();
-    let callers: std::collections::BTreeMap<_, _> = batch.callers().collect();
-    for (place, entry) in entries.iter().enumerate() {
-        let mut record = EntryBlobBuilder::new();
-        // Level and mark are no part of the decoded entry.
-        let rest = EntryBlob::from_bytes(batch.as_bytes().slice(again.len()..));
-        record.name_level(rest.level());
-        if rest.unmarked() == 0 {
-            record.mark_keeping();
-        }
-        if let Some(name) = callers.get(&place) {
-            record.name_caller(name);
-        }
-        record.push(&entry.header, &entry.command);
-        again.extend_from_slice(record.finish().as_bytes());
+    let mut again = EntryBatchBuilder::new();
+    for entry in &entries {
+        again.push(&entry.header, &entry.command);
     }
-    assert_eq!(again, bytes, "the batch has a second encoding");
+    assert_eq!(again.finish().as_bytes(), bytes, "the batch has a second encoding");
     !entries.is_empty()
 }
 
 pub(super) fn batch_seeds() -> Vec<Vec<u8>> {
     let batches: [&[&[u8]]; 3] = [&[b""], &[b"PUT a b"], &[b"PUT a b", b"", b"\x01\x01binary"]];
-    let mut named = EntryBlobBuilder::new();
-    named.name_caller("ann");
-    let named = [&named.finish().as_bytes()[..], blob(batches[1]).as_bytes()].concat();
-    batches.iter().map(|commands| blob(commands).as_bytes().to_vec()).chain([named]).collect()
+    batches.iter().map(|commands| blob(commands).as_bytes().to_vec()).collect()
 }

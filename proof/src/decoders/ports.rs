@@ -9,7 +9,7 @@ use protocol::client::{Answer, ClientServiceRequest, Outcome, batch};
 use protocol::keys::{ClusterKeys, KeyFile};
 use protocol::wire::{Hello, Listener, Service};
 use raft::api::connection_limits::ConnectionLimits;
-use raft::api::handles::{Handles, MAX_SESSION_OPENINGS, Shared};
+use raft::api::handles::{Handles, MAX_SESSION_OPENINGS};
 use raft::api::http::{self, Connections};
 use raft::api::rpc;
 use raft::consensus::{
@@ -76,7 +76,7 @@ impl Ports {
             let listeners =
                 (Listener::unix(&raft).await.unwrap(), Listener::unix(&http).await.unwrap());
             let connections = Connections::new(stop.subscribe());
-            let handles = Handles::without_pipeline(shared);
+            let handles = Arc::new(shared);
             tokio::spawn(rpc::run(listeners.0, Arc::clone(&handles), room));
             tokio::spawn(http::run(listeners.1, handles, room.http, connections));
         });
@@ -111,7 +111,7 @@ impl Ports {
     }
 }
 
-fn shared(dir: &tempfile::TempDir) -> Shared {
+fn shared(dir: &tempfile::TempDir) -> Handles {
     let mut data_dir = DataDir::open(dir.path()).unwrap();
     data_dir.adopt_cluster(CLUSTER).unwrap();
     let (keys, address) = (ClusterKeys::random(), || "127.0.0.1:1".to_owned());
@@ -128,7 +128,7 @@ fn shared(dir: &tempfile::TempDir) -> Shared {
         cluster_machine: Arc::from("kv"),
         ..CommitsStatus::default()
     };
-    Shared {
+    Handles {
         introductions: Introductions::default(),
         session_openings: Arc::new(Semaphore::new(MAX_SESSION_OPENINGS)),
         snapshot_requests: mpsc::channel(1).0,
@@ -148,6 +148,7 @@ fn shared(dir: &tempfile::TempDir) -> Shared {
         fsync: true,
         access: ClientAccess::default(),
         key_file: KeyFile::new(dir.path().join("cluster.key")),
+        reports: Arc::default(),
         metrics: Arc::default(),
         watchers: Arc::default(),
         last_overview: Arc::default(),

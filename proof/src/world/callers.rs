@@ -79,8 +79,16 @@ impl World {
         let (event, pending) = match call.clone() {
             Call::Submit { kind, session, sequence, acked_below, body } => {
                 let (reply, answer) = oneshot::channel();
-                let submission =
-                    Submission { kind, session, sequence, acked_below, body, timeout_ticks, reply };
+                let submission = Submission {
+                    kind,
+                    session,
+                    sequence,
+                    acked_below,
+                    body,
+                    caller: None,
+                    timeout_ticks,
+                    reply,
+                };
                 (EntriesEvent::Submit(submission), Pending::Submit(answer))
             }
             Call::Query(query) => {
@@ -110,7 +118,14 @@ impl World {
         let (call, pending) = (Call::Query(query.clone()), Pending::Copy(since, answer));
         raft.callers.push(Caller { origin, call, pending });
         let (timeout_ticks, backlog) = (self.plan.timeout_ticks, Backlog::default());
-        let event = EntriesEvent::QueryCopy { query, index, timeout_ticks, backlog, reply };
+        let event = EntriesEvent::QueryCopy {
+            query,
+            index,
+            is_watched: false,
+            timeout_ticks,
+            backlog,
+            reply,
+        };
         self.send_to_entries(slot, event);
     }
 
@@ -212,7 +227,6 @@ impl World {
     /// Planted violation: answers a read from this node's state machine, without asking the leader.
     fn read_without_asking(&mut self, slot: usize, client: usize, attempt: u64, query: &Bytes) {
         use protocol::machine::CommandResult;
-        use state_machine::machine::Machine as _;
         let Some(machine) = &self.slots[slot].machine else { return };
         if let Ok(CommandResult::Done(bytes)) = machine.host.machine().query(query) {
             self.reply_to_client(client, attempt, Reply::Read(0, Outcome::Done(bytes)));

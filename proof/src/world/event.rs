@@ -3,15 +3,14 @@
 use bytes::Bytes;
 use protocol::client::Outcome;
 use protocol::client::operator::Plea;
-use protocol::internal::orders::{Answer, Order};
 use protocol::machine::{Applied, Attach, Restoring, SnapshotChunk, SnapshotInfo};
 use raft::command::Kind;
 use raft::consensus::{Envelope, NodeId, SnapshotMeta, Term};
 use raft::peer::peer_contract::{
     InstallReply, LeaveAnswer, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
-use raft::pipeline::digest_commits::{Detail, MachineCall, MachineEvent};
-use raft::pipeline::digest_entries::{EntriesEvent, ExtraEvent, Greeting};
+use raft::pipeline::digest_commits::{MachineCall, MachineEvent};
+use raft::pipeline::digest_entries::{EntriesEvent, Greeting};
 
 use super::features::Feature;
 use super::queue::Time;
@@ -280,8 +279,6 @@ pub enum MachineWork {
     Stray(Attach),
     /// A task of the second stage.
     Task(MachineCall),
-    /// An order for its tables.
-    Order(Order),
     /// A step of a restore.
     Restore(RestoreStep),
     /// Pins the state for a snapshot.
@@ -294,7 +291,7 @@ pub enum MachineWork {
 #[derive(Debug)]
 pub enum RestoreStep {
     /// Prepares an empty store.
-    Begin(SnapshotMeta),
+    Begin(SnapshotMeta, Option<protocol::level::Level>),
     /// A piece of the snapshot: restore, offset, bytes.
     Write(u64, u64, Bytes),
     /// All pieces were sent: restore, size of the snapshot.
@@ -306,12 +303,12 @@ pub enum RestoreStep {
 pub enum LinkEvent {
     /// An event for the second stage.
     Event(u64, MachineEvent),
-    /// The description of a state machine, and the event that it is attached.
-    Attached(u64, Detail, MachineEvent),
-    /// The answer to a batch, and the agenda and the traces in it.
-    Applied(u64, Applied, Option<ExtraEvent>, Detail),
-    /// The answer to an order.
-    Answer(u64, Answer),
+    /// The answer to `attach`.
+    Attached(u64, Box<protocol::machine::Info>),
+    /// The answer to a batch.
+    Applied(u64, Applied),
+    /// The answer to a run or a repetition.
+    Executed(u64, MachineEvent),
     /// The connection is closed.
     Down(u64, String),
     /// The state machine rejected the attachment or the snapshot.

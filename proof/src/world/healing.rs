@@ -9,7 +9,7 @@ use rand::RngExt;
 use raft::membership::starts::Proof;
 use raft::pipeline::digest_entries::EntriesEvent;
 use raft::wal::Disk;
-use state_machine::machine::{Agenda, Machine as _, Position};
+use state_machine::machine::{Agenda, Position};
 
 use super::World;
 use super::event::Part;

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use raft::consensus::{Config, HardState, Index, LogId, Membership, NodeInfo, Raft, Restored};
-use raft::counters::{Metrics, ResultNews};
 use raft::membership::autopilot::Autopilot;
+use raft::observe::counters::Metrics;
+use raft::observe::reports::ResultNews;
 use raft::pipeline::digest_commits::DigestCommits;
-use raft::pipeline::digest_entries::ExtraEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use raft::pipeline::local_snapshots::LocalSnapshots;
 use raft::process::tasks::{Synced, log_events};
@@ -168,7 +168,7 @@ impl World {
                 .with_tick_ms(self.plan.tick / MS)
                 .awaiting_machine()
                 .after_time(log_time_ms);
-        entries.handle_extra(ExtraEvent::HasArchiver(self.plan.has(Feature::Fence)));
+        entries = entries.with_archiver(self.plan.has(Feature::Fence));
         let log = Log {
             worker,
             waiting: Vec::new(),
@@ -183,7 +183,6 @@ impl World {
             lacks_room: false,
             inbox: Vec::new(),
             is_scheduled: false,
-            commits_inbox: Vec::new(),
             told: Vec::new(),
             log,
             planned: here.shadow.clone(),

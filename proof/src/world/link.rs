@@ -4,18 +4,15 @@
 use std::collections::VecDeque;
 
 use protocol::machine::failure::SWITCHING;
-use protocol::machine::queries::{Answers, Queries};
 use protocol::machine::{
-    Applied, Apply, Attach, AttachError, BeginSnapshot, CONTRACT_VERSION, Discard, Info, Query,
-    ReadSnapshot,
+    Applied, Apply, Attach, AttachError, BeginSnapshot, Discard, Info, QueryError, ReadSnapshot,
+    Reads,
 };
-use raft::consensus::{Index, LogId, Term};
-use raft::pipeline::digest_commits::{self, Detail, MachineCall, MachineEvent, MachineTask};
-use raft::pipeline::digest_entries::ExtraEvent;
+use raft::pipeline::digest_commits::{DetachCause, MachineCall, MachineEvent, MachineTask};
 use raft::pipeline::machine_link::SnapshotPieces;
 use rand::RngExt;
 use state_machine::machine::attachment::Attachment;
-use state_machine::machine::{Comparable, Machine, MachineError};
+use state_machine::machine::{Comparable, MachineError};
 use state_machine::server::host::ApplyAnswers;
 
 use super::World;
@@ -41,7 +38,7 @@ pub struct Link {
     next_applied: Time,
     /// First index and answer of each batch in flight. A later batch can be answered first, if
     /// batches of an older attachment have filled the gap before it.
-    batches: VecDeque<(u64, Option<(Applied, Detail)>)>,
+    batches: VecDeque<(u64, Option<Applied>)>,
     /// Calls of this attachment and older ones arrive after this time, because their connection is
     /// broken.
     pub stragglers: (u64, Time),
@@ -110,10 +107,13 @@ impl World {
             self.check_no_start_behind_fence(slot, review);
         }
         match call.task {
-            MachineTask::Refuse(reason) if reason.starts_with(SWITCHING) => {
+            MachineTask::Switch(version) => {
                 let pause = self.rng.random_range(20 * MS..300 * MS);
-                self.link_down(slot, &reason, pause);
+                self.link_down(slot, &format!("{SWITCHING}{version}"), pause);
             }
+            // Each program starts in the end.
+            MachineTask::KeepTables => {}
+            MachineTask::GoBack(failure) => panic!("no migration fails: {failure:?}"),
             MachineTask::Discard(ref reason) => {
                 self.print(|| format!("slot {slot}: {reason}"));
                 self.note_discard(slot);
@@ -123,10 +123,11 @@ impl World {
                 self.coverage.count("state machines refused");
                 self.link_down(slot, &reason, 5 * SECOND);
             }
-            MachineTask::Restore(meta) => self.begin_restore(slot, meta),
+            MachineTask::Restore(meta, level) => self.begin_restore(slot, meta, level),
             MachineTask::Apply { .. }
-            | MachineTask::Query { .. }
-            | MachineTask::Queries { .. }
+            | MachineTask::Run(_)
+            | MachineTask::Repeat(_)
+            | MachineTask::Read { .. }
             | MachineTask::Checksum(_)
             | MachineTask::Review(_) => {
                 self.send_to_machine(slot, MachineWork::Task(call));
@@ -140,7 +141,9 @@ impl World {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         raft.link.is_up = false;
         raft.link.loading = None;
-        let event = MachineEvent::Detached { reason: reason.to_owned(), poison: None };
+        let is_switch = reason.starts_with(SWITCHING);
+        let cause = if is_switch { DetachCause::Switching } else { DetachCause::Other };
+        let event = MachineEvent::Detached { reason: reason.to_owned(), cause };
         let tries = std::mem::replace(&mut raft.link.tries, true);
         self.tell_commits(slot, event);
         if !tries {
@@ -153,21 +156,18 @@ impl World {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         let current = raft.link.attachment;
         match event {
-            LinkEvent::Attached(attachment, description, event) if attachment == current => {
+            LinkEvent::Attached(attachment, info) if attachment == current => {
                 raft.link.is_up = true;
-                self.tell_commits(slot, digest_commits::LinkEvent::Machine(event, description));
+                self.tell_commits(slot, MachineEvent::Attached { attachment, info });
             }
             LinkEvent::Event(attachment, event) if attachment == current => {
                 self.tell_commits(slot, event);
             }
-            LinkEvent::Applied(attachment, applied, agenda, traces) if attachment == current => {
-                if let Some(agenda) = agenda.filter(|_| raft.link.is_up) {
-                    raft.entries.handle_extra(agenda);
-                }
-                self.on_applied(slot, applied, traces);
+            LinkEvent::Applied(attachment, applied) if attachment == current => {
+                self.on_applied(slot, applied);
             }
-            LinkEvent::Answer(attachment, answer) if attachment == current && raft.link.is_up => {
-                self.tell_commits(slot, digest_commits::LinkEvent::Answer(answer));
+            LinkEvent::Executed(attachment, event) if attachment == current && raft.link.is_up => {
+                self.tell_commits(slot, event);
             }
             LinkEvent::Down(attachment, reason) if attachment == current => {
                 let pause = self.rng.random_range(20 * MS..500 * MS);
@@ -184,7 +184,7 @@ impl World {
             LinkEvent::Event(..)
             | LinkEvent::Attached(..)
             | LinkEvent::Applied(..)
-            | LinkEvent::Answer(..)
+            | LinkEvent::Executed(..)
             | LinkEvent::Down(..)
             | LinkEvent::Refused(..)
             | LinkEvent::Restoring(..) => {}
@@ -192,16 +192,15 @@ impl World {
     }
 
     /// Passes on the answers to batches in the order of the calls, as the real link does.
-    fn on_applied(&mut self, slot: usize, applied: Applied, traces: Detail) {
+    fn on_applied(&mut self, slot: usize, applied: Applied) {
         let Some(raft) = &mut self.slots[slot].raft else { return };
         let batch = raft.link.batches.iter_mut().find(|(first, _)| *first == applied.first_index);
-        batch.expect("the batch is in flight").1 = Some((applied, traces));
+        batch.expect("the batch is in flight").1 = Some(applied);
         while let Some(raft) = &mut self.slots[slot].raft
-            && let Some((_, Some((Applied { results, .. }, traces)))) =
+            && let Some((_, Some(applied))) =
                 raft.link.batches.pop_front_if(|(_, answer)| answer.is_some())
         {
-            let event = MachineEvent::Applied { results };
-            self.tell_commits(slot, digest_commits::LinkEvent::Machine(event, traces));
+            self.tell_commits(slot, MachineEvent::Applied(applied));
         }
     }
 
@@ -218,7 +217,6 @@ impl World {
             MachineWork::Stray(attach) => self.attach_stray(slot, &attach),
             MachineWork::Attach(node) => self.attach_machine(slot, ticket, node.0, boot),
             MachineWork::Task(MachineCall { task, .. }) => self.run_task(slot, ticket, boot, task),
-            MachineWork::Order(order) => self.obey_order(slot, ticket, boot, order),
             MachineWork::Restore(step) => self.restore_machine(slot, ticket, boot, step),
             MachineWork::Pin => self.pin(slot, ticket, boot),
             MachineWork::ReadPinned(snapshot, offset) => {
@@ -249,26 +247,14 @@ impl World {
     }
 
     fn attach_machine(&mut self, slot: usize, ticket: Ticket, node: u64, boot: u64) -> Handled {
-        let attach = Attach { contract: CONTRACT_VERSION, cluster: super::CLUSTER, node, boot };
+        let attach = Attach::new(super::CLUSTER, node, boot);
         let Some(answer) = self.attach(slot, &attach)? else { return Ok(()) };
         let event = match answer {
-            Ok(Info { applied_term, applied_index, name, version, .. }) => {
-                let applied = LogId::new(Term(applied_term), Index(applied_index));
-                let attachment = ticket.1;
-                let event = MachineEvent::Attached { attachment, applied, name, version };
-                let Some(process) = &self.slots[slot].machine else { return Ok(()) };
-                let machine = process.host.machine();
-                let description = Detail::Machine {
-                    surroundings: machine.surroundings().into(),
-                    is_durable: machine.is_durable(),
-                    lacks_program: None,
-                    not_admitted: None,
-                };
-                LinkEvent::Attached(attachment, description, event)
-            }
-            Err(AttachError::NotRunning { reason, poison }) => {
-                let poison = poison.map(Index);
-                let event = MachineEvent::Detached { reason: reason.clone(), poison };
+            Ok(info) => LinkEvent::Attached(ticket.1, Box::new(info)),
+            Err(AttachError::NotRunning(failure)) => {
+                let reason = failure.to_string();
+                let event =
+                    MachineEvent::Detached { reason: reason.clone(), cause: failure.into() };
                 self.reply_from_machine(slot, ticket, LinkEvent::Event(ticket.1, event));
                 LinkEvent::Down(ticket.1, reason)
             }
@@ -319,27 +305,23 @@ impl World {
                 self.check_state(slot, place);
                 self.answer_batches(slot, answers);
             }
-            MachineTask::Query { query, read_index, bytes, time_ms } => {
-                let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
-                let request = Query { boot, min_applied_index: read_index.0, query: bytes };
-                let event = match machine.host.query_at(&request, time_ms)? {
-                    Ok(mut result) => {
-                        self.note_state(slot, &mut result);
-                        LinkEvent::Event(ticket.1, MachineEvent::Answered { query, result })
-                    }
-                    Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
-                };
-                self.reply_from_machine(slot, ticket, event);
+            MachineTask::Run(request) => self.run_entries(slot, ticket, boot, &request)?,
+            MachineTask::Repeat(repetition) => {
+                self.repeat_writes(slot, ticket, boot, repetition)?;
             }
-            MachineTask::Queries { call, read_index, queries } => {
+            MachineTask::Read { call, read_index, queries, time_ms, is_watched } => {
                 let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
-                let request = Queries { boot, min_applied_index: read_index.0, queries };
-                let event = match machine.host.queries(request, || self.rng.random_bool(0.7))? {
-                    Ok(Answers(mut results)) => {
+                let min_applied_index = read_index.0;
+                let request = Reads { boot, min_applied_index, time_ms, is_watched, queries };
+                let event = match machine.host.read(&request, || self.rng.random_bool(0.7))? {
+                    Ok(mut results) => {
                         for result in &mut results {
                             self.note_state(slot, result);
                         }
-                        LinkEvent::Event(ticket.1, MachineEvent::AnsweredSome { call, results })
+                        LinkEvent::Event(ticket.1, MachineEvent::Answered { call, results })
+                    }
+                    Err(QueryError::Unavailable { reason }) => {
+                        LinkEvent::Event(ticket.1, MachineEvent::Unanswered { call, reason })
                     }
                     Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
                 };
@@ -379,25 +361,21 @@ impl World {
                 let _refused = machine.host.discard(&Discard { boot, reason: reason.clone() })?;
                 self.reply_from_machine(slot, ticket, LinkEvent::Down(ticket.1, reason));
             }
-            MachineTask::Restore(_) | MachineTask::Refuse(_) => {}
+            MachineTask::Restore(..)
+            | MachineTask::Refuse(_)
+            | MachineTask::Switch(_)
+            | MachineTask::KeepTables
+            | MachineTask::GoBack(_) => unreachable!("the link itself handles {task:?}"),
         }
         Ok(())
     }
 
     fn answer_batches(&mut self, slot: usize, answers: ApplyAnswers<Ticket>) {
         for (ticket, answer) in answers {
-            // Every third slot stands for a released state machine, whose answers have no agenda.
-            let machine = self.slots[slot].machine.as_ref().filter(|_| slot % 3 != 2);
-            let agenda = machine.map(|it| it.host.machine()).and_then(|machine| {
-                Some(ExtraEvent::Agenda(Index(machine.applied().index), machine.agenda()?))
-            });
-            let traces =
-                self.slots[slot].machine.as_ref().map(|it| it.host.machine().take_traces());
-            let traces = traces.map_or(Detail::None, Detail::Traces);
             let event = match answer {
                 Ok(applied) => {
                     self.note_results(slot, &applied);
-                    LinkEvent::Applied(ticket.1, applied, agenda, traces)
+                    LinkEvent::Applied(ticket.1, applied)
                 }
                 Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
             };

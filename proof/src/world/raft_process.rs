@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raft::consensus::{Envelope, Membership, NodeId, Token};
-use raft::counters::{Metrics, ResultNews};
 use raft::fatal::FatalError;
-use raft::pipeline::digest_commits::{CommitsEvent, LinkEvent};
+use raft::observe::counters::Metrics;
+use raft::observe::reports::ResultNews;
+use raft::pipeline::digest_commits::MachineEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use raft::pipeline::leadership_transfer::TransferOutcome;
 use raft::pipeline::local_snapshots::LocalSnapshots;
@@ -63,10 +64,8 @@ pub struct RaftProcess {
     pub inbox: Vec<EntriesEvent>,
     /// Whether the pipeline is scheduled to run.
     pub is_scheduled: bool,
-    /// Events for the second stage.
-    pub commits_inbox: Vec<CommitsEvent>,
     /// What the link has told the second stage.
-    pub told: Vec<LinkEvent>,
+    pub told: Vec<MachineEvent>,
     pub log: Log,
     /// Expected contents of the log after all pending writes.
     pub planned: Shadow,

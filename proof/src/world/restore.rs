@@ -1,5 +1,6 @@
 //! Restores a state machine from a local snapshot, piece by piece.
 
+use protocol::level::Level;
 use protocol::machine::{BeginRestore, FinishRestore, RestoreError, Restoring, WriteRestore};
 use raft::consensus::{Index, LogId, SnapshotMeta, Term};
 use raft::pipeline::digest_commits::MachineEvent;
@@ -16,13 +17,13 @@ use super::queue::{MS, SECOND};
 
 impl World {
     /// Opens the snapshot, and asks the state machine to prepare an empty store.
-    pub fn begin_restore(&mut self, slot: usize, meta: SnapshotMeta) {
+    pub fn begin_restore(&mut self, slot: usize, meta: SnapshotMeta, level: Option<Level>) {
         self.coverage.count("restores started");
         let Some(raft) = &mut self.slots[slot].raft else { return };
         match raft.local_snapshots.open(&meta) {
             Ok(pieces) => {
                 raft.link.loading = Some(pieces);
-                self.send_to_machine(slot, MachineWork::Restore(RestoreStep::Begin(meta)));
+                self.send_to_machine(slot, MachineWork::Restore(RestoreStep::Begin(meta, level)));
             }
             Err(error) => self.source_failed(slot, &error),
         }
@@ -77,9 +78,9 @@ impl World {
         let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
         let attachment = ticket.1;
         let answer = match step {
-            RestoreStep::Begin(meta) => {
+            RestoreStep::Begin(meta, level) => {
                 let LogId { term: Term(applied_term), index: Index(applied_index) } = meta.last;
-                let request = BeginRestore { boot, applied_term, applied_index };
+                let request = BeginRestore { boot, applied_term, applied_index, level };
                 machine.host.begin_restore(&request)?.map(Ok)
             }
             RestoreStep::Write(restore, offset, bytes) => {

@@ -2,8 +2,8 @@
 
 use protocol::client::operator::Plea;
 use raft::consensus::NodeId;
-use raft::counters::ResultNews;
-use raft::pipeline::digest_entries::ExtraEvent;
+use raft::observe::reports::ResultNews;
+use raft::pipeline::digest_entries::EntriesEvent;
 use rand::RngExt;
 
 use super::World;
@@ -25,7 +25,7 @@ impl World {
             let delay = self.rng.random_range(0..sync.min(here.tick));
             self.at(delay, Event::NoteDoubt(process, is_doubtful));
         } else if is_doubtful {
-            raft.entries.handle_extra(ExtraEvent::DoubtNoted);
+            self.send_to_entries(slot, EntriesEvent::DoubtNoted);
         }
         match difference {
             Some(text) if before.difference.is_none() && self.plan.has(Feature::Once) => {
@@ -54,7 +54,7 @@ impl World {
                 self.begin_snapshot(slot);
             }
         } else {
-            raft.entries.handle_extra(ExtraEvent::Plea(from, plea));
+            self.send_to_entries(slot, EntriesEvent::Plea(from, plea));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Runs the two stages and carries out their actions, like the real task around them.
 
 use raft::consensus::{Event as CoreEvent, Message, RoleName};
-use raft::pipeline::digest_commits::{CommitsEvent, LinkCall, LinkEvent};
+use raft::pipeline::digest_commits::MachineEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent};
 use raft::process::tasks::token;
 use raft::wal::{Question, Request};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::World;
-use super::event::{Event, MachineWork, Process};
+use super::event::{Event, Process};
 use super::invariants::Before;
 use super::queue::MS;
 
@@ -33,17 +33,10 @@ impl World {
         self.schedule_pipeline(slot);
     }
 
-    /// Queues an event for the second stage.
-    pub fn send_to_commits(&mut self, slot: usize, event: CommitsEvent) {
-        let Some(raft) = &mut self.slots[slot].raft else { return };
-        raft.commits_inbox.push(event);
-        self.schedule_pipeline(slot);
-    }
-
     /// Queues an event of the link for the second stage.
-    pub fn tell_commits(&mut self, slot: usize, event: impl Into<LinkEvent>) {
+    pub fn tell_commits(&mut self, slot: usize, event: MachineEvent) {
         let Some(raft) = &mut self.slots[slot].raft else { return };
-        raft.told.push(event.into());
+        raft.told.push(event);
         self.schedule_pipeline(slot);
     }
 
@@ -62,23 +55,15 @@ impl World {
         raft.is_scheduled = false;
         let mut events = std::mem::take(&mut raft.inbox);
         let mut told = std::mem::take(&mut raft.told);
-        let mut commits_events = std::mem::take(&mut raft.commits_inbox);
         self.run_first_stage(slot, &mut events);
         let mut calls = Vec::new();
         self.run_stage(slot, |stage| {
-            let actions = stage.run_second_stage(&mut told, &mut commits_events, true);
+            let actions = stage.run_second_stage(&mut told, true);
             calls.extend(std::iter::from_fn(|| stage.next_link_call()));
             actions
         });
         for call in calls {
-            let Some(raft) = &self.slots[slot].raft else { break };
-            match call {
-                LinkCall::Task(call) => self.execute_call(slot, call),
-                LinkCall::Order(of, order) if of == raft.link.attachment && raft.link.is_up => {
-                    self.send_to_machine(slot, MachineWork::Order(order));
-                }
-                LinkCall::Order(..) | LinkCall::KeepTables => {}
-            }
+            self.execute_call(slot, call);
         }
         self.answer_peers(slot);
         self.answer_callers(slot);

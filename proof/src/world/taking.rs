@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use protocol::machine::{SnapshotChunk, SnapshotInfo};
 use raft::consensus::{Index, LogId, SnapshotMeta, Term};
-use raft::pipeline::digest_commits::{Capture, CaptureRefused, CommitsEvent};
+use raft::pipeline::digest_commits::{Capture, CaptureRefused};
 use raft::pipeline::digest_entries::EntriesEvent;
 use raft::pipeline::snapshot_capture::Schedule;
 use raft::session::SessionTable;
@@ -96,7 +96,7 @@ impl World {
         let (reply, session_table) = oneshot::channel();
         let at_least = Index(info.applied_index);
         raft.taking.enter(State::Capture(info, session_table), now);
-        self.send_to_commits(slot, CommitsEvent::Capture(Capture { at_least, reply }));
+        self.send_to_entries(slot, EntriesEvent::Capture(Capture { at_least, reply }));
     }
 
     /// Continues the snapshot when a stage has answered.

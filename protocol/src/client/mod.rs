@@ -4,7 +4,7 @@
 //! *unknown*, retry with the same session and sequence number: the command is applied at most once.
 //!
 //! [`SubmitError`], [`QueryError`] and [`OperationError`] share variants but stay three types,
-//! because clients decode each variant by its position.
+//! because clients decode each variant by its position. The variants that release 0.1.22 lacks travel as texts: see `compat`.
 
 #[doc(hidden)]
 pub mod access;
@@ -226,6 +226,7 @@ fn leader_address(hint: Option<&LeaderHint>) -> String {
 
 /// Why a command has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub enum SubmitError {
     /// Not applied: this node is not the leader and did not forward the command.
     #[error("not the leader{}", leader_address(hint.as_ref()))]
@@ -282,8 +283,7 @@ pub enum SubmitError {
         /// Cause.
         reason: String,
     },
-    /// Not applied: the state machine refused the command before it was proposed, or see
-    /// [`SubmitError::sequence_reused`].
+    /// Not applied: the state machine refused the command before it was proposed.
     #[error("refused: {reason}")]
     Refused {
         /// Cause, from the state machine.
@@ -292,10 +292,38 @@ pub enum SubmitError {
     /// Not applied: the client may not write.
     #[error(transparent)]
     Denied(#[from] Denied),
+    /// This attempt was not applied: the cluster refuses it, whatever the state machine would say.
+    #[error("refused: {reason}")]
+    #[serde(skip)]
+    Declined {
+        /// Cause, for programs.
+        code: DeclineCode,
+        /// Cause, for people.
+        reason: String,
+    },
 }
 
-/// Begins the reason of [`SubmitError::no_room`].
-pub const NO_ROOM: &str = "no room for writes: ";
+/// Why the cluster refuses a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeclineCode {
+    /// The quota is reached, or the disks are full.
+    NoRoom,
+    /// The command works once an operator has acted.
+    Paused,
+    /// A restore has replaced this cluster.
+    Replaced,
+    /// The client is revoked, or the command is beyond its limits.
+    NotAllowed,
+    /// The session has used this sequence number for another command.
+    SequenceReused,
+}
+
+impl SubmitError {
+    /// Whether this is [`SubmitError::no_room`].
+    pub fn is_no_room(&self) -> bool {
+        matches!(self, Self::Declined { code: DeclineCode::NoRoom, .. })
+    }
+}
 
 /// A read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -324,6 +352,7 @@ pub struct Answer {
 
 /// Why a query has no answer. Queries can always be retried.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub enum QueryError {
     /// An entry breaks the state machine each time.
     #[error("no answer: {reason}")]
@@ -358,6 +387,20 @@ pub enum QueryError {
     #[error("refused: {reason}")]
     Refused {
         /// Cause.
+        reason: String,
+    },
+    /// The client is revoked, or the query is beyond its limits.
+    #[error("refused: {reason}")]
+    #[serde(skip)]
+    NotAllowed {
+        /// Cause.
+        reason: String,
+    },
+    /// The copy of this node is too old for a read of a known age, and the node reaches no leader.
+    #[error("no answer: {reason}")]
+    #[serde(skip)]
+    NoLeader {
+        /// Says how old the copy is.
         reason: String,
     },
 }
@@ -472,6 +515,7 @@ impl CommittedEntry {
 
 /// Why a node returns no entries.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub enum WatchError {
     /// The node has deleted these entries after a snapshot.
     #[error("compacted: the log of this node begins at index {first}")]
@@ -482,6 +526,13 @@ pub enum WatchError {
     /// Another node can answer.
     #[error("no answer: {reason}")]
     Unavailable {
+        /// Cause.
+        reason: String,
+    },
+    /// The client is revoked, or may not read the log.
+    #[error("no answer: {reason}")]
+    #[serde(skip)]
+    NotAllowed {
         /// Cause.
         reason: String,
     },

@@ -13,9 +13,9 @@ use super::access::Change;
 use super::archive::ArchiveNote;
 use super::backups::BackupNote;
 use crate::compat::Worded;
-use crate::internal::lineage::{Commit, Succession};
 use crate::machine::timers::{Listing, Selection};
 use crate::machine::versions::Version;
+use crate::tables::lineage::{Commit, Succession};
 use crate::wire::{self, Credentials, Endpoint, Hello, Service};
 
 /// A client whose lowest version is at least this speaks [`OperatorService`].

@@ -5,10 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{Answer, Query};
 
-/// End of the reason in [`QueryError::Unavailable`](super::QueryError::Unavailable), if the copy was
-/// too old and no state machine has got the query.
-pub const NO_LEADER: &str = "no leader answers";
-
 /// A read that may miss the newest writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecentQuery {

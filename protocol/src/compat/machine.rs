@@ -1,9 +1,7 @@
 //! What the status of a state machine means.
 
 use crate::client::NodeStatus;
-use crate::machine::failure::{
-    BUSY, DIFFERS, ENDED, PANICKED, PANICKED_AT_COMMAND, RAISED, RESTARTS, STARTING, SWITCHING,
-};
+use crate::machine::failure::{BUSY, DIFFERS, ENDED, PANICKED, STARTING, SWITCHING};
 
 /// What a state machine does, as its node says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,11 +62,6 @@ impl MachineState {
                 found.map_or(Self::Failed, |(_, state)| *state)
             }
         }
-    }
-
-    /// Whether a status is that of [`Self::Attached`]. Quicker than [`Self::of`].
-    pub fn is_attached(status: &str) -> bool {
-        status == ATTACHED
     }
 
     /// Whether it gets commands, even if it is slow.
@@ -137,12 +130,6 @@ impl Fault {
             }
         })
     }
-}
-
-/// Returns the error, if a failure blames a command, and not the machine on which the program runs.
-pub fn blamed_error(failure: &str) -> Option<&str> {
-    let is_blamed = failure.starts_with(RAISED) || failure.starts_with(PANICKED_AT_COMMAND);
-    is_blamed.then(|| failure.trim_end_matches(RESTARTS))
 }
 
 /// Whether a line of a program probably names an error.

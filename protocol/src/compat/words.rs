@@ -1,8 +1,6 @@
 //! What the sentences mean by which the commands `outrigger` and `raft-client` decide.
 
-use crate::client::QueryError;
 use crate::client::overview::CommandRow;
-use crate::client::recent::NO_LEADER;
 use crate::machine::failure::NOT_A_PROGRAM;
 
 /// Why a node refuses a version of the program.
@@ -103,14 +101,6 @@ impl CommandRow {
     #[doc(hidden)]
     pub fn is_applied(&self) -> bool {
         self.outcome == "applied"
-    }
-}
-
-impl QueryError {
-    /// Whether a read of a known age has failed because its node reaches no leader.
-    #[doc(hidden)]
-    pub fn lacks_leader(&self) -> bool {
-        matches!(self, Self::Unavailable { reason } if reason.ends_with(NO_LEADER))
     }
 }
 

@@ -2,16 +2,14 @@
 //!
 //! The agenda is part of the replicated state. The leader's `raft` gets it with the answer to each
 //! batch, or with a [`Review`], and answers it with [`Event`]s in the log. Only a state machine that
-//! [announces](is_announced) an agenda gets reviews and events.
-//!
-//! A [`Call`] travels as a query with boot 0, which no `raft` has.
+//! [has an agenda](super::Capabilities::has_agenda) gets reviews and events.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::{CommandResult, Query};
 use crate::compat::Worded;
+use crate::tables::queues::Queues;
 
 /// With this many effects waiting, a command that adds one is refused.
 pub const MAX_WAITING_EFFECTS: usize = 10_000;
@@ -21,13 +19,6 @@ pub const MAX_RUNNING_EFFECTS: usize = 16;
 pub const MAX_LISTED_EFFECTS: usize = 100;
 /// Longest data of an effect, and longest result, in bytes (64 KiB).
 pub const MAX_EFFECT_BYTES: usize = 64 << 10;
-/// Part of [`Info::version`](super::Info::version).
-pub const MARK: &str = "+agenda";
-
-/// Returns whether the state machine with this [version](super::Info::version) has an agenda.
-pub fn is_announced(version: &str) -> bool {
-    version.split('+').skip(1).any(|part| part == &MARK[1..])
-}
 
 /// What a state needs from its cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -188,28 +179,6 @@ impl Event {
     }
 }
 
-/// A call for a state machine with an agenda.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Call {
-    /// A query, with the cluster's time in milliseconds.
-    QueryAt(Query, u64),
-    /// With the boot counter from `attach`. The answer is a [`Report`].
-    Review(u64, Review),
-}
-
-impl Call {
-    /// Returns the query that carries this call.
-    pub fn into_query(self) -> Query {
-        Query { boot: 0, min_applied_index: 0, query: encode(&self) }
-    }
-
-    /// Returns the call that a query carries.
-    pub fn of(query: &Query) -> Option<Self> {
-        let is_call = query.boot == 0 && query.min_applied_index == 0;
-        is_call.then(|| postcard::from_bytes(&query.query).ok())?
-    }
-}
-
 /// Asks for the agenda, and starts effects. It is answered at once, so a lost call loses no result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Review {
@@ -235,19 +204,8 @@ pub struct Report {
     pub problem: Option<String>,
     /// Those of `start` and `running` that have ended.
     pub ended: Vec<(Position, Attempt)>,
-}
-
-impl Report {
-    /// Returns the answer of the query.
-    pub fn into_result(self) -> CommandResult {
-        CommandResult::Done(encode(&self))
-    }
-
-    /// Reads what [`Report::into_result`] has returned.
-    pub fn of(result: &CommandResult) -> Option<Self> {
-        let CommandResult::Done(bytes) = result else { return None };
-        postcard::from_bytes(bytes).ok()
-    }
+    /// Only from tables.
+    pub queues: Option<Queues>,
 }
 
 /// How an attempt at an effect has ended.
@@ -263,10 +221,6 @@ pub enum Attempt {
     Gone,
 }
 
-fn encode(message: &impl Serialize) -> Bytes {
-    postcard::to_vec(message).expect("memory can be written").into()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -276,19 +230,5 @@ mod tests {
         let ids = ["12-3-9f3a51c2", "12-3", "12", "12-x", "", "-1-2"];
         let position = Some(Position(12, 3));
         assert_eq!(ids.map(Position::of), [position, position, None, None, None, None]);
-    }
-
-    #[test]
-    fn only_a_whole_suffix_announces_an_agenda() {
-        let versions = ["0.1.0+agenda", "1+level.2+agenda+program.ab", "agenda", "1+agendas"];
-        assert_eq!(versions.map(is_announced), [true, true, false, false]);
-    }
-
-    #[test]
-    fn pings_and_checksums_are_no_calls() {
-        let call = Call::Review(7, Review::default());
-        assert_eq!(Call::of(&call.clone().into_query()), Some(call.clone()));
-        assert_eq!(Call::of(&Query { boot: 1, ..call.into_query() }), None);
-        assert_eq!([0, 9].map(|index| Call::of(&Query::for_checksum(index))), [None, None]);
     }
 }

@@ -6,15 +6,14 @@
 //! | offset | bytes | field | meaning |
 //! |---|---|---|---|
 //! | 0 | 4 | `len` | length of `command` |
-//! | 4 | 1 | `kind` | 0 = skip (no command, `len` is 0), 1 = command, 2 = [event](Entry::event), 3 = no entry, but the [caller](EntryBlob::callers) of the next one; 128 more with a [mark](EntryBlobBuilder::mark_keeping); for the key-value store, and for tables from level 8 on, 4 more for each [level](EntryBlob::level) above 4 |
+//! | 4 | 1 | `kind` | 0 = skip (no command, `len` is 0), 1 = command, 2 = [event](Entry::event) |
 //! | 5 | 8 | `term` | term in which the entry was appended |
 //! | 13 | 8 | `time_ms` | the leader's clock in ms since 1970; never decreases along the log |
 //! | 21 | 8 | `session` | session id of the client, 0 = none |
 //! | 29 | 8 | `sequence` | sequence number within the session; of a skip: see [`EntryHeader::index_floor`] |
 //! | 37 | `len` | `command` | bytes for the state machine |
 //!
-//! The index is not stored: entry n of a batch is entry `first_index + n`. This is version 1 of
-//! the format. It is part of [`CONTRACT_VERSION`](super::CONTRACT_VERSION).
+//! The index is not stored: entry n of a batch is entry `first_index + n`.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
@@ -33,16 +32,8 @@ pub const MAX_BATCH_BYTES: usize = (1 << 20) + ENTRY_HEADER_BYTES + MAX_REQUEST_
 
 /// Decoded as a skip with bytes, because users' programs match on all of [`EntryKind`].
 const EVENT: u8 = 2;
-/// The record names the caller of the next entry.
-const CALLER: u8 = 3;
-/// A bit of the kind: see [`EntryBlobBuilder::mark_keeping`].
-const KEEPING: u8 = 128;
-/// Bits of the kind: see [`EntryBlob::level`].
-const LEVEL: u8 = 0b0111_1100;
-/// The level of a record without these bits.
-const UNNAMED_LEVEL: Level = 4;
-/// Offset of the kind in a record.
-const KIND_AT: usize = 4;
+/// The state machines that have rules for each level had none before this one.
+const FIRST_LEVEL: Level = 4;
 
 /// Whether an entry contains a command for the state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,7 +112,7 @@ impl Entry {
 
 /// Why a batch cannot be decoded. None of its entries is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error, Serialize, Deserialize)]
-pub enum BlobError {
+pub enum BatchError {
     /// The batch exceeds [`MAX_BATCH_BYTES`].
     #[error("batch has {bytes} bytes, more than the limit of {MAX_BATCH_BYTES}")]
     TooLarge {
@@ -160,88 +151,72 @@ pub enum BlobError {
     },
 }
 
-/// An encoded batch. The content is unchecked until [`EntryBlob::entries`] or [`EntryBlob::decode`]
-/// reads it.
+/// Consecutive entries that have the same rules. The records are unchecked until [`EntryBatch::entries`] or
+/// [`EntryBatch::decode`] reads them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct EntryBlob(
-    #[serde(serialize_with = "wire::lent", deserialize_with = "wire::shared")] Bytes,
-);
+pub struct EntryBatch {
+    #[serde(serialize_with = "wire::lent", deserialize_with = "wire::shared")]
+    records: Bytes,
+    level: Level,
+    keeps_failed_work: bool,
+    /// Each with the place of its entry in the batch.
+    callers: Vec<(usize, Box<str>)>,
+}
 
-impl EntryBlob {
-    /// Wraps received bytes without checking them.
-    pub fn from_bytes(bytes: Bytes) -> EntryBlob {
-        EntryBlob(bytes)
+impl EntryBatch {
+    /// Wraps records without checking them.
+    pub fn from_bytes(records: Bytes) -> EntryBatch {
+        EntryBatch { records, ..EntryBatch::default() }
     }
 
     /// Returns the encoded records.
     pub fn as_bytes(&self) -> &Bytes {
-        &self.0
+        &self.records
     }
 
     /// Returns true if there is no record.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.records.is_empty()
     }
 
     /// Returns the length of all records.
     pub fn len_bytes(&self) -> usize {
-        self.0.len()
+        self.records.len()
     }
 
     /// Iterates over the entries; stops after the first error. Commands share the buffer of the
     /// batch.
     pub fn entries(&self) -> Entries {
-        Entries { rest: self.0.clone(), offset: 0 }
+        Entries { rest: self.records.clone(), offset: 0 }
     }
 
     /// Decodes all entries.
     ///
     /// # Errors
-    /// [`BlobError`] with the offset of the first invalid record.
-    pub fn decode(&self) -> Result<Vec<Entry>, BlobError> {
-        if self.0.len() > MAX_BATCH_BYTES {
-            return Err(BlobError::TooLarge { bytes: self.0.len() as u64 });
+    /// [`BatchError`] with the offset of the first invalid record.
+    pub fn decode(&self) -> Result<Vec<Entry>, BatchError> {
+        if self.records.len() > MAX_BATCH_BYTES {
+            return Err(BatchError::TooLarge { bytes: self.records.len() as u64 });
         }
         self.entries().collect()
     }
 
     /// Returns the [level](crate::level) that the cluster had at these entries, but at least 4. Only the
     /// key-value store is told, and tables from level 8 on, because their rules depend on it.
-    #[doc(hidden)]
     pub fn level(&self) -> Level {
-        UNNAMED_LEVEL + self.0.get(KIND_AT).map_or(0, |kind| Level::from((kind & LEVEL) >> 2))
+        self.level.max(FIRST_LEVEL)
     }
 
-    /// Returns the number of entries before the first one with a
-    /// [mark](EntryBlobBuilder::mark_keeping).
-    pub fn unmarked(&self) -> usize {
-        let dropping = self.records().take_while(|(kind, _)| kind & KEEPING == 0);
-        dropping.filter(|(kind, _)| !is_caller(*kind)).count()
+    /// Returns whether work that fails at these entries [is kept](super::timers). Otherwise it is dropped.
+    pub fn keeps_failed_work(&self) -> bool {
+        self.keeps_failed_work
     }
 
-    /// Returns the name of each caller, with the place of its entry in the batch.
-    #[doc(hidden)]
-    pub fn callers(&self) -> impl Iterator<Item = (usize, &str)> {
-        let names = self.records().enumerate().filter(|(_, (kind, _))| is_caller(*kind));
-        let named = names.enumerate().map(|(names, (records, (_, name)))| (records - names, name));
-        named.filter_map(|(place, name)| Some((place, str::from_utf8(name).ok()?)))
+    /// Returns the name of each caller with the index of its entry, if the batch begins at `first_index`.
+    pub fn callers(&self, first_index: u64) -> impl Iterator<Item = (u64, &str)> {
+        let index = move |place: usize| first_index.saturating_add(place as u64);
+        self.callers.iter().map(move |(place, name)| (index(*place), &**name))
     }
-
-    /// Returns kind and bytes of each complete record.
-    fn records(&self) -> impl Iterator<Item = (u8, &[u8])> {
-        let mut rest = &self.0[..];
-        std::iter::from_fn(move || {
-            let (mut head, tail) = rest.split_at_checked(ENTRY_HEADER_BYTES)?;
-            let (bytes, tail) = tail.split_at_checked(head.get_u32_le() as usize)?;
-            rest = tail;
-            Some((head.get_u8(), bytes))
-        })
-    }
-}
-
-fn is_caller(kind: u8) -> bool {
-    kind & !(KEEPING | LEVEL) == CALLER
 }
 
 /// Iterator over the entries of a batch.
@@ -252,24 +227,9 @@ pub struct Entries {
 }
 
 impl Entries {
-    fn next_entry(&mut self) -> Result<Entry, BlobError> {
-        if let Some(kind) = self.rest.get(KIND_AT).copied().filter(|kind| is_caller(*kind)) {
-            let (offset, Entry { header, command: name }) =
-                (self.offset as u64, self.next_record(true)?);
-            let flags = |kind: u8| kind & (KEEPING | LEVEL);
-            if [header.term, header.time_ms, header.session, header.sequence] != [0; 4]
-                || str::from_utf8(&name).is_err()
-                || self.rest.get(KIND_AT).is_some_and(|next| flags(*next) != flags(kind))
-            {
-                return Err(BlobError::BadKind { offset, kind });
-            }
-        }
-        self.next_record(false)
-    }
-
-    fn next_record(&mut self, may_be_caller: bool) -> Result<Entry, BlobError> {
+    fn next_entry(&mut self) -> Result<Entry, BatchError> {
         let offset = self.offset as u64;
-        let incomplete = |needed: usize, left: usize| BlobError::Truncated {
+        let incomplete = |needed: usize, left: usize| BatchError::Truncated {
             offset,
             needed: needed as u64,
             left: left as u64,
@@ -279,15 +239,14 @@ impl Entries {
         };
         let command_bytes = head.get_u32_le() as usize;
         if command_bytes > MAX_REQUEST_BYTES {
-            return Err(BlobError::CommandTooLarge { offset, bytes: command_bytes as u64 });
+            return Err(BatchError::CommandTooLarge { offset, bytes: command_bytes as u64 });
         }
         let kind = head.get_u8();
-        let kind = match kind & !(KEEPING | LEVEL) {
+        let kind = match kind {
             0 if command_bytes == 0 => EntryKind::Skip,
             1 => EntryKind::Command,
             EVENT if command_bytes > 0 => EntryKind::Skip,
-            CALLER if may_be_caller => EntryKind::Skip,
-            _ => return Err(BlobError::BadKind { offset, kind }),
+            _ => return Err(BatchError::BadKind { offset, kind }),
         };
         let header = EntryHeader {
             kind,
@@ -307,7 +266,7 @@ impl Entries {
 }
 
 impl Iterator for Entries {
-    type Item = Result<Entry, BlobError>;
+    type Item = Result<Entry, BatchError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.rest.is_empty() {
@@ -323,44 +282,40 @@ impl Iterator for Entries {
 
 /// Encodes a batch.
 #[derive(Debug, Default)]
-pub struct EntryBlobBuilder {
+pub struct EntryBatchBuilder {
     records: BytesMut,
     entries: usize,
-    /// Added to each kind.
-    flags: u8,
+    /// All but the records.
+    batch: EntryBatch,
 }
 
-impl EntryBlobBuilder {
+impl EntryBatchBuilder {
     /// Creates an empty batch.
-    pub fn new() -> EntryBlobBuilder {
-        EntryBlobBuilder::default()
+    pub fn new() -> EntryBatchBuilder {
+        EntryBatchBuilder::default()
     }
 
     /// Creates an empty batch with room for this many bytes.
-    pub fn with_capacity(bytes: usize) -> EntryBlobBuilder {
-        EntryBlobBuilder { records: BytesMut::with_capacity(bytes), entries: 0, flags: 0 }
+    pub fn with_capacity(bytes: usize) -> EntryBatchBuilder {
+        EntryBatchBuilder {
+            records: BytesMut::with_capacity(bytes),
+            ..EntryBatchBuilder::default()
+        }
     }
 
-    /// Marks all further entries: work that fails at them [is kept](super::timers). Only a state
-    /// machine that announces this can read the mark.
-    pub fn mark_keeping(&mut self) {
-        self.flags |= KEEPING;
+    /// Lets work that fails at any entry of the batch [be kept](super::timers).
+    pub fn keep_failed_work(&mut self) {
+        self.batch.keeps_failed_work = true;
     }
 
-    /// Names [the level](EntryBlob::level) of all entries. Call it before the first one.
-    #[doc(hidden)]
+    /// Names [the level](EntryBatch::level) of all entries.
     pub fn name_level(&mut self, level: Level) {
-        let bits = u8::try_from(level.saturating_sub(UNNAMED_LEVEL) << 2).ok();
-        self.flags |= bits.filter(|bits| bits & !LEVEL == 0).expect("the level is below 36");
+        self.batch.level = level;
     }
 
-    /// Names the caller of the next entry. Only a state machine that announces this can read it.
-    #[doc(hidden)]
+    /// Names the caller of the next entry.
     pub fn name_caller(&mut self, name: &str) {
-        self.records.put_u32_le(u32::try_from(name.len()).expect("names are short"));
-        self.records.put_u8(self.flags | CALLER);
-        self.records.put_bytes(0, ENTRY_HEADER_BYTES - KIND_AT - 1);
-        self.records.put_slice(name.as_bytes());
+        self.batch.callers.push((self.entries, name.into()));
     }
 
     /// Adds one entry. A skip with bytes is an [event](Entry::event).
@@ -377,7 +332,7 @@ impl EntryBlobBuilder {
         self.records.reserve(ENTRY_HEADER_BYTES + command.len());
         self.records
             .put_u32_le(u32::try_from(command.len()).expect("the limit is far below 4 GiB"));
-        self.records.put_u8(self.flags | if is_event { EVENT } else { header.kind as u8 });
+        self.records.put_u8(if is_event { EVENT } else { header.kind as u8 });
         self.records.put_u64_le(header.term);
         self.records.put_u64_le(header.time_ms);
         self.records.put_u64_le(header.session);
@@ -396,37 +351,22 @@ impl EntryBlobBuilder {
         self.entries
     }
 
-    /// Returns true before the first [`EntryBlobBuilder::push`].
+    /// Returns true before the first [`EntryBatchBuilder::push`].
     pub fn is_empty(&self) -> bool {
         self.entries == 0
     }
 
     /// Returns the encoded batch.
-    pub fn finish(self) -> EntryBlob {
-        EntryBlob(self.records.freeze())
+    pub fn finish(self) -> EntryBatch {
+        EntryBatch { records: self.records.freeze(), ..self.batch }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
-    #[test]
-    fn mark_changes_no_entry_and_is_found_where_it_begins() {
-        let entries = [Entry::with_command("one"), Entry::with_event(&Event::default(), 5)];
-        for unmarked in 0..=entries.len() {
-            let mut blob = EntryBlobBuilder::new();
-            for (number, entry) in entries.iter().enumerate() {
-                if number == unmarked {
-                    blob.mark_keeping();
-                }
-                blob.push(&entry.header, &entry.command);
-            }
-            let blob = blob.finish();
-            assert_eq!((blob.unmarked(), blob.decode()), (unmarked, Ok(entries.to_vec())));
-        }
-    }
     use proptest::prelude::*;
+
+    use super::*;
 
     fn header(kind: EntryKind, term: u64) -> EntryHeader {
         EntryHeader { kind, term, time_ms: 1_700_000_000_123, session: 9, sequence: term + 1 }
@@ -434,7 +374,7 @@ mod tests {
 
     #[test]
     fn record_encoding_matches_documentation() {
-        let mut builder = EntryBlobBuilder::new();
+        let mut builder = EntryBatchBuilder::new();
         let header = EntryHeader {
             kind: EntryKind::Command,
             term: 1,
@@ -457,7 +397,7 @@ mod tests {
 
     #[test]
     fn commands_share_buffer_of_batch() {
-        let mut builder = EntryBlobBuilder::new();
+        let mut builder = EntryBatchBuilder::new();
         builder.push(&header(EntryKind::Command, 1), b"abc");
         let blob = builder.finish();
         let entries = blob.decode().unwrap();
@@ -476,17 +416,17 @@ mod tests {
         let good = whole(1, 1, b"x");
         let at = good.len() as u64;
         let cases = [
-            (whole(1, 2, b"x"), BlobError::Truncated { offset: at, needed: 39, left: 38 }),
-            (vec![1, 2, 3], BlobError::Truncated { offset: at, needed: 37, left: 3 }),
-            (whole(2, 0, b""), BlobError::BadKind { offset: at, kind: 2 }),
-            (whole(0, 1, b"x"), BlobError::BadKind { offset: at, kind: 0 }),
+            (whole(1, 2, b"x"), BatchError::Truncated { offset: at, needed: 39, left: 38 }),
+            (vec![1, 2, 3], BatchError::Truncated { offset: at, needed: 37, left: 3 }),
+            (whole(2, 0, b""), BatchError::BadKind { offset: at, kind: 2 }),
+            (whole(0, 1, b"x"), BatchError::BadKind { offset: at, kind: 0 }),
             (
                 whole(1, u32::MAX, b""),
-                BlobError::CommandTooLarge { offset: at, bytes: u64::from(u32::MAX) },
+                BatchError::CommandTooLarge { offset: at, bytes: u64::from(u32::MAX) },
             ),
         ];
         for (bad, error) in cases {
-            let blob = EntryBlob::from_bytes([good.clone(), bad].concat().into());
+            let blob = EntryBatch::from_bytes([good.clone(), bad].concat().into());
             assert_eq!(blob.decode(), Err(error));
             let decoded: Vec<_> = blob.entries().collect();
             assert_eq!(decoded.len(), 2, "iteration stops after the first error");
@@ -494,29 +434,28 @@ mod tests {
     }
 
     #[test]
-    fn level_changes_no_entry_and_no_byte_up_to_level_4() {
-        let entry = Entry::with_command("x");
-        for (level, kind, named) in [(0, 1, 4), (4, 1, 4), (5, 5, 5), (35, 125, 35)] {
-            let mut blob = EntryBlobBuilder::new();
-            blob.name_level(level);
-            blob.push(&entry.header, &entry.command);
-            let blob = blob.finish();
-            assert_eq!((blob.as_bytes()[KIND_AT], blob.level()), (kind, named));
-            assert_eq!((blob.decode(), blob.unmarked()), (Ok(vec![entry.clone()]), 1));
-        }
+    fn caller_belongs_to_the_entry_that_follows_its_name() {
+        let mut builder = EntryBatchBuilder::new();
+        builder.push(&header(EntryKind::Command, 1), b"of nobody");
+        builder.name_caller("ann");
+        builder.push(&header(EntryKind::Command, 1), b"of ann");
+
+        let batch = builder.finish();
+        assert_eq!(batch.callers(7).collect::<Vec<_>>(), [(8, "ann")]);
+        assert_eq!(batch.decode().unwrap().len(), 2);
     }
 
     #[test]
     fn oversized_batch_is_rejected_before_decoding() {
         let bytes = vec![0; MAX_BATCH_BYTES + 1];
-        let error = BlobError::TooLarge { bytes: MAX_BATCH_BYTES as u64 + 1 };
-        assert_eq!(EntryBlob::from_bytes(bytes.into()).decode(), Err(error));
+        let error = BatchError::TooLarge { bytes: MAX_BATCH_BYTES as u64 + 1 };
+        assert_eq!(EntryBatch::from_bytes(bytes.into()).decode(), Err(error));
     }
 
     proptest! {
         #[test]
         fn encoded_batch_decodes_to_same_entries(commands in prop::collection::vec((any::<bool>(), any::<u64>(), prop::collection::vec(any::<u8>(), 0..40)), 0..20)) {
-            let mut builder = EntryBlobBuilder::new();
+            let mut builder = EntryBatchBuilder::new();
             let mut expected = Vec::new();
             for (skip, term, command) in commands {
                 let kind = if skip { EntryKind::Skip } else { EntryKind::Command };

@@ -1,7 +1,11 @@
-//! Texts in the status of a state machine that other programs recognise.
+//! Why a state machine does not run: [`Failure`] for `raft`, and the texts for its status.
+//!
+//! The commands and supervisors of 0.1.22 recognise these texts, so they cannot change.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
 
 /// The status of a program that needs some seconds to start.
 pub const STARTING: &str = "attaching: the program is starting";
@@ -21,6 +25,8 @@ pub const PANICKED_AT_COMMAND: &str = "the state machine panicked at a command";
 pub const RAISED: &str = "the program raised an exception";
 /// Ends the status of a program that has failed.
 pub const RESTARTS: &str = ". The program restarts within 3 s";
+/// Stands in the status of a program that does not start, while its tables are kept up to date.
+pub const TABLES_GO_ON: &str = ". Its tables go on without it";
 /// Begins the status of an attached state machine that has not answered for some seconds.
 pub const BUSY: &str = "busy with ";
 /// Begins the status of a copy whose results contradict the log.
@@ -31,9 +37,34 @@ pub const NOT_A_PROGRAM: &str = "a state machine in Rust is not run after `--`. 
 /// Longest text of a program in its status, in characters.
 const MAX_TEXT_CHARS: usize = 300;
 
-/// Whether a status blames a command, and not the machine on which the program runs.
-pub fn blames_command(status: &str) -> bool {
-    crate::compat::blamed_error(status).is_some()
+/// Why a state machine does not run.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[error("{reason}{}", if *kind == FailureKind::Restarting { RESTARTS } else { "" })]
+pub struct Failure {
+    /// What happens next.
+    pub kind: FailureKind,
+    /// For operators.
+    pub reason: String,
+    /// The entry that breaks the state machine each time.
+    pub poison: Option<u64>,
+    /// Whether a command is the cause, and not the machine on which it runs. The cluster then skips that command.
+    pub blames_command: bool,
+}
+
+/// What happens to a state machine after its failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FailureKind {
+    /// The next `attach` tries again.
+    NotReady,
+    /// Its program has failed, and is started again after a pause.
+    Restarting,
+    /// It is written in Rust and has panicked, so its process ends.
+    Panicked,
+}
+
+/// Returns the status of tables that are attached without their program, which has failed for this reason.
+pub fn tables_go_on(reason: &str) -> String {
+    format!("{reason}{TABLES_GO_ON}{RESTARTS}")
 }
 
 /// Returns the beginning of a program's text, as one line.
@@ -55,9 +86,4 @@ pub fn at_entries(reason: &dyn Display, entries: Option<&RangeInclusive<u64>>) -
         Some(entries) => format!("{reason} (at {})", name_entries(entries)),
         None => reason.to_string(),
     }
-}
-
-/// Whether a status contains entries from [`at_entries`].
-pub fn is_at_entries(status: &str) -> bool {
-    crate::compat::Fault::AtEntries.is_in(status)
 }

@@ -19,7 +19,8 @@ use crate::wire::{self, ConnectError, Connection, Endpoint, Hello, Io, ServeErro
 pub const LOADED_LINK: &str = "loaded-from";
 
 const SOCKET: &str = "version.sock";
-const SUFFIX: &str = "+program.";
+/// This service shares its byte in the hello with the contract of the state machine, which begins at version 3.
+const PROTOCOL_VERSION: u8 = 1;
 
 /// Checksum of the program's own files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -35,16 +36,6 @@ impl Version {
     /// Reads what [`Display`](fmt::Display) has written.
     pub fn parse(text: &str) -> Option<Self> {
         u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16).map(Self)
-    }
-
-    /// Returns an [`Info::version`](super::Info::version) that names this version, too.
-    pub fn added_to(self, info_version: &str) -> String {
-        format!("{info_version}{SUFFIX}{self}")
-    }
-
-    /// Returns the version that an [`Info::version`](super::Info::version) names.
-    pub fn named_in(info_version: &str) -> Option<Self> {
-        Self::parse(info_version.rsplit_once(SUFFIX)?.1)
     }
 }
 
@@ -200,16 +191,6 @@ pub async fn serve<S: VersionService + Clone>(mut io: Io, service: S) -> Result<
 }
 
 fn hello() -> Hello {
-    Hello::new(Service::StateMachine, 0, 0, 0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn info_names_the_version_of_the_program() {
-        let texts = [&Version(0xab).added_to("0.1.0"), "0.1.0", "1+program.ab", "1+level.1"];
-        assert_eq!(texts.map(Version::named_in), [Some(Version(0xab)), None, None, None]);
-    }
+    let versions = (PROTOCOL_VERSION, PROTOCOL_VERSION);
+    Hello { versions, ..Hello::new(Service::StateMachine, 0, 0, 0) }
 }

@@ -21,7 +21,7 @@ use tarpc::{ClientMessage, RequestName, Response, ServerError};
 use super::frames::Frames;
 use super::io::Io;
 
-/// Longest frame in bytes, without its length prefix.
+/// Longest frame in bytes, without its length prefix. Only a state machine [gets longer ones](super::Service::max_frame_bytes).
 pub const MAX_FRAME_BYTES: usize = 8 * 1024 * 1024;
 /// Longest deadline of a request. Later deadlines are cut to this: tarpc panics if a deadline
 /// overflows the clock.
@@ -75,6 +75,24 @@ where
     T: Deserialize<'de> + Default,
 {
     Ok(T::deserialize(deserializer).unwrap_or_default())
+}
+
+/// A value that travels as JSON inside a message. That is for the types of the HTTP API, whose optional fields postcard cannot encode.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Json<T>(pub T);
+
+impl<T: Serialize> Serialize for Json<T> {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let text = serde_json::to_string(&self.0).map_err(serde::ser::Error::custom)?;
+        serializer.serialize_str(&text)
+    }
+}
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Json<T> {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        serde_json::from_str(&text).map(Self).map_err(serde::de::Error::custom)
+    }
 }
 
 /// A call, or `None` if this release cannot decode it.
@@ -202,6 +220,20 @@ where
     Resp: Serialize,
     S: Serve<Req = Req, Resp = Resp> + Clone,
 {
+    serve_frames(io, MAX_FRAME_BYTES, serve).await
+}
+
+/// Like [`serve_connection`], with another limit for the frames.
+pub(crate) async fn serve_frames<Req, Resp, S>(
+    io: Io,
+    max_frame_bytes: usize,
+    serve: S,
+) -> io::Result<()>
+where
+    Req: DeserializeOwned + RequestName,
+    Resp: Serialize,
+    S: Serve<Req = Req, Resp = Resp> + Clone,
+{
     let serve = tarpc::server::serve(move |context, IfKnown(request)| async move {
         let Some(request) = request else {
             let detail =
@@ -211,7 +243,8 @@ where
         };
         serve.serve(context, request).await
     });
-    let transport = Frames::<_, Response<Resp>>::new(io, decode_request::<IfKnown<Req>>);
+    let transport =
+        Frames::<_, Response<Resp>>::new(io, max_frame_bytes, decode_request::<IfKnown<Req>>);
     let channel = BaseChannel::with_defaults(transport);
     let mut requests =
         Box::pin(channel.max_concurrent_requests(MAX_REQUESTS_PER_CONNECTION).requests());

@@ -45,6 +45,13 @@ pub enum ConnectError {
     },
 }
 
+impl ConnectError {
+    /// Whether the two sides have no protocol version in common. Trying again does not help.
+    pub fn is_of_other_release(&self) -> bool {
+        matches!(self, Self::Hello { source, .. } if source.is_of_other_release())
+    }
+}
+
 /// Why a connection failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
@@ -95,7 +102,8 @@ where
     D: Future<Output = Result<(), E>> + Send + 'static,
 {
     let (io, theirs) = open(endpoint, credentials, hello, limit).await?;
-    Ok(drive(new_client(Config::default(), Frames::new(io, decode)), theirs))
+    let frames = Frames::new(io, hello.service.max_frame_bytes(), decode);
+    Ok(drive(new_client(Config::default(), frames), theirs))
 }
 
 fn drive<C, D, E>(NewClient { client, dispatch }: NewClient<C, D>, theirs: Hello) -> Connection<C>

@@ -144,26 +144,35 @@ impl Flavor for Encoding<'_> {
 
 impl Unsent {
     /// After an error, nothing was added.
-    fn push(&mut self, message: &impl Serialize) -> io::Result<()> {
+    fn push(&mut self, message: &impl Serialize, max_bytes: usize) -> io::Result<()> {
         let start = self.tail.len();
         self.tail.put_u32(0);
         let encoding = Encoding { tail: &mut self.tail, lent: None };
         let encoded = postcard::serialize_with_flavor(message, encoding).map_err(io::Error::other);
         encoded
-            .and_then(|lent| self.end_frame(start, lent))
+            .and_then(|lent| self.end_frame(start, lent, max_bytes))
             .inspect_err(|_| self.tail.truncate(start))
     }
 
-    fn end_frame(&mut self, start: usize, lent: Option<(usize, Bytes)>) -> io::Result<()> {
+    fn end_frame(
+        &mut self,
+        start: usize,
+        lent: Option<(usize, Bytes)>,
+        max_bytes: usize,
+    ) -> io::Result<()> {
         let lent_bytes = lent.as_ref().map_or(0, |(_, field)| field.len());
         let bytes = self.tail.len() - start - size_of::<u32>() + lent_bytes;
-        let Some(length) = u32::try_from(bytes).ok().filter(|_| bytes <= MAX_FRAME_BYTES) else {
-            let reason = format!("{bytes} bytes do not fit into a frame of {MAX_FRAME_BYTES}");
+        let Some(length) = u32::try_from(bytes).ok().filter(|_| bytes <= max_bytes) else {
+            let reason = format!("{bytes} bytes do not fit into a frame of {max_bytes}");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         };
         self.tail[start..][..size_of::<u32>()].copy_from_slice(&length.to_be_bytes());
         if let Some((place, field)) = lent {
             self.pieces.extend([self.tail.split_to(place).freeze(), field]);
+        }
+        if bytes > MAX_FRAME_BYTES {
+            // Otherwise the connection would keep this much memory for its next messages.
+            self.pieces.push_back(std::mem::take(&mut self.tail).freeze());
         }
         Ok(())
     }
@@ -216,8 +225,8 @@ pub struct Frames<In, Out> {
 }
 
 impl<In, Out> Frames<In, Out> {
-    pub(super) fn new(io: Io, decode: fn(&[u8]) -> io::Result<In>) -> Self {
-        let received = framing().new_read(io);
+    pub(super) fn new(io: Io, max_bytes: usize, decode: fn(&[u8]) -> io::Result<In>) -> Self {
+        let received = framing().max_frame_length(max_bytes).new_read(io);
         Self { received, decode, unsent: Unsent::default(), sends: PhantomData }
     }
 }
@@ -227,6 +236,11 @@ impl<In, Out> Stream for Frames<In, Out> {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let frame = ready!(self.received.poll_next_unpin(context));
+        if frame.iter().flatten().any(|frame| frame.len() > MAX_FRAME_BYTES) {
+            // The buffer shares its memory with the frame, and would keep all of it for the next ones.
+            let buffer = self.received.read_buffer_mut();
+            *buffer = BytesMut::from(&buffer[..]);
+        }
         Poll::Ready(frame.map(|frame| sharing(frame?, self.decode)))
     }
 }
@@ -239,7 +253,8 @@ impl<In, Out: Serialize> Sink<Out> for Frames<In, Out> {
     }
 
     fn start_send(mut self: Pin<&mut Self>, message: Out) -> io::Result<()> {
-        self.unsent.push(&message)
+        let max_bytes = self.received.decoder().max_frame_length();
+        self.unsent.push(&message, max_bytes)
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -310,7 +325,8 @@ mod tests {
     #[tokio::test]
     async fn messages_arrive_whole_and_in_order() {
         let (near, far) = UnixStream::pair().unwrap();
-        let [mut near, far] = [near, far].map(|it| Frames::new(Io::Unix(it), decode));
+        let [mut near, far] =
+            [near, far].map(|it| Frames::new(Io::Unix(it), MAX_FRAME_BYTES, decode));
         let sizes = [0, 9, 40_000, 700_000];
         let messages = sizes.into_iter().flat_map(|first| sizes.map(|it| message([first, it])));
         let messages: Vec<_> = messages.collect();

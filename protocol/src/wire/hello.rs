@@ -7,11 +7,16 @@ use bytes::Buf as _;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
+use super::codec::MAX_FRAME_BYTES;
 use super::io::Io;
 use crate::level::STOP_ALL_NODES;
 
 /// Longest wait for the hello of the peer.
 pub const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What to do if `raft` and its state machine are of releases that cannot work together.
+const RESTART_OR_REBUILD: &str = "Restart `raft` and `state-machine` from the same release, as `outrigger upgrade` does. \
+    If you use --executable, rebuild that file with this release, and run `outrigger upgrade --recompute`";
 
 /// The service that a connection uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,11 +51,18 @@ impl Service {
             // for a change. `client::batch` has versions 3 and 4. So the next version for tarpc
             // is 5, and the lowest version of a tarpc client stays 2.
             Self::Client => (2, 2),
-            // A state machine's `attach` compares `machine::CONTRACT_VERSION` instead.
-            Self::StateMachine => (1, 1),
+            // Version 3: one method for each request. Releases up to 0.1.22 name version 1.
+            Self::StateMachine => (3, 3),
             // Version 2 is `client::operator`, whose clients name only that.
             Self::Health => (1, 2),
         }
+    }
+
+    /// Returns the longest frame of the service, without its length prefix.
+    pub fn max_frame_bytes(self) -> usize {
+        // A state machine is a process of the same node. It gets all writes of an entry in one message: those of its command, its
+        // timers and its migrations, which each have a limit.
+        if self == Self::StateMachine { 1 << 30 } else { MAX_FRAME_BYTES }
     }
 }
 
@@ -124,6 +136,11 @@ impl HelloRefusal {
         if theirs.service == Service::Peer && highest < theirs.service.versions().0 {
             return format!("{self}: the peer runs a release before 0.1.0. {STOP_ALL_NODES}");
         }
+        if theirs.service == Service::StateMachine && highest < theirs.service.versions().0 {
+            return format!(
+                "{self}: the peer was built with release 0.1.22 or earlier. {RESTART_OR_REBUILD}"
+            );
+        }
         let older = if lowest > theirs.service.versions().1 { "this program" } else { "the peer" };
         format!("{self}: the peer speaks versions {lowest} to {highest}; upgrade {older}")
     }
@@ -176,6 +193,16 @@ pub enum HelloError {
     /// The peer rejected this side for a reason that this version does not know.
     #[error("connection rejected by the peer: unknown reason {0}; the peer is probably newer")]
     RefusedByNewerPeer(u8),
+}
+
+impl HelloError {
+    pub(super) fn is_of_other_release(&self) -> bool {
+        matches!(
+            self,
+            Self::Refused { refusal: HelloRefusal::Version, .. }
+                | Self::RefusedByPeer { refusal: HelloRefusal::Version, .. }
+        )
+    }
 }
 
 impl Hello {

@@ -21,7 +21,6 @@
 //! - **A new field** that the receiver may ignore goes at the very end of a message, with
 //!   [`or_default`]. Any other field needs a new call or variant.
 //! - **A new call of the command line** is a variant of [`Request`](crate::client::operator::Request).
-//! - **A new call to a state machine**: see [`calls`](crate::machine::calls).
 //! - The lowest version rises only when the previous release has a higher one, too.
 
 #[doc(hidden)]
@@ -41,10 +40,10 @@ mod resolver;
 mod tls;
 
 pub use codec::{
-    Codec, MAX_DEADLINE, MAX_FRAME_BYTES, MAX_REQUESTS_PER_CONNECTION, MalformedMessage, Transport,
-    client_transport, closed_by_peer, or_default, serve_connection, why_undecodable,
+    Codec, Json, MAX_DEADLINE, MAX_FRAME_BYTES, MAX_REQUESTS_PER_CONNECTION, MalformedMessage,
+    Transport, client_transport, closed_by_peer, or_default, serve_connection, why_undecodable,
 };
-pub(crate) use codec::{encode, framing, malformed};
+pub(crate) use codec::{framing, malformed, serve_frames};
 pub(crate) use connection::open;
 pub use connection::{ConnectError, Connection, ServeError, connect, connect_sharing};
 pub use endpoint::{Endpoint, EndpointError, Listener};

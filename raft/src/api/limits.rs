@@ -9,7 +9,7 @@ use protocol::etcd::messages::{RequestOp, TxnRequest};
 use protocol::etcd::{KeyRange, Operation, Request};
 use protocol::kv::command::Command;
 use protocol::kv::purpose::text;
-use protocol::machine::tables::{OPENAPI_QUERY, split_name};
+use protocol::tables::{OPENAPI_QUERY, split_name};
 use protocol::token::Limits;
 
 /// A refusal quotes this much of a key or a name.

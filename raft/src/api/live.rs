@@ -16,9 +16,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use prost::Message;
 use protocol::client::{Answer, Outcome, Query, QueryError};
-use protocol::internal::live::{AWAIT_LIMIT, Reading, WATCHED, Written};
-use protocol::machine::calls::Call;
-use protocol::machine::tables::SIZE_QUERY;
+use protocol::tables::SIZE_QUERY;
+use protocol::tables::live::{AWAIT_LIMIT, Reading, Written};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 use tokio::time::{sleep, sleep_until, timeout_at};
 
@@ -177,11 +176,7 @@ impl LiveQueries {
         name: &str,
         query: &[u8],
     ) -> Result<(Value, Watcher), QueryError> {
-        if !self.server.shared.machine.borrow().can.takes_observing_calls {
-            return Err(unavailable("the state-machine of this node has an older release"));
-        }
-        let query =
-            self.hold([WATCHED.as_bytes(), query].concat().into()).ok_or(QueryError::Busy)?;
+        let query = self.hold(Bytes::copy_from_slice(query)).ok_or(QueryError::Busy)?;
         drop(self.server.admit_query(&query, false)?);
         // Only its index is needed.
         let any = Query { query: SIZE_QUERY.into(), after_index: 0, forward: true, for_kv: false };
@@ -339,8 +334,8 @@ impl LiveQueries {
         let mut count = 0;
         loop {
             let machine = self.server.shared.machine.borrow().clone();
-            let answer = machine.observe(Call::AwaitWrites(count), AWAIT_LIMIT + STALE_LIMIT).await;
-            let Some(written) = answer.and_then(|it| Written::decode(it).ok()) else {
+            let answer = machine.await_writes(count, AWAIT_LIMIT + STALE_LIMIT).await;
+            let Some(written) = answer else {
                 sleep(RETRY_PAUSE).await;
                 continue;
             };
@@ -398,7 +393,7 @@ impl LiveQueries {
 /// Asks the copy of this node, once it has the entry `least`. `None` if it does not answer now.
 async fn read(server: &ClientServer, query: &Bytes, least: u64) -> Option<Reading> {
     let began = Instant::now();
-    let answer = server.read_own_copy(began + RUN_LIMIT, query, false, Index(least)).await;
+    let answer = server.read_own_copy(began + RUN_LIMIT, query, false, Index(least), true).await;
     let Answer { read_index, outcome } = answer.ok()?;
     let reading = match outcome {
         Outcome::Done(reading) => Reading::decode(reading).ok()?,

@@ -11,8 +11,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use protocol::compat::Capabilities;
-use protocol::internal::orders::{Ran, Run};
+use protocol::machine::Capabilities;
+use protocol::tables::execution::{Ran, Run};
 
 use super::runs::Runs;
 use crate::command::{Command, Kind, ResultMark, ResultPart, Tagged};

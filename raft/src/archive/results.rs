@@ -6,9 +6,9 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use protocol::client::log::{Line, Moment};
-use protocol::internal::orders::Run;
 use protocol::machine::KV_TYPE;
 use protocol::machine::agenda::Event;
+use protocol::tables::execution::Run;
 
 use super::{Archive, ArchiveError, Collected};
 use crate::command::{Command, Joiner, Kind, ResultPart, Tagged};
@@ -194,8 +194,8 @@ impl<'a> WithResults<'a> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use protocol::internal::orders::Ran;
     use protocol::machine::CommandResult;
+    use protocol::tables::execution::Ran;
 
     use super::*;
     use crate::consensus::{LogId, Term};

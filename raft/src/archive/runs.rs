@@ -1,6 +1,6 @@
 //! Follows a log from a snapshot on, and tells which runs count.
 
-use protocol::internal::orders::Run;
+use protocol::tables::execution::Run;
 
 use crate::command::{Command, Joiner, ResultPart, Tagged};
 use crate::consensus::{Entry, Index, Payload};

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protocol::client::Outcome;
-use protocol::compat::blamed_error;
 use protocol::machine::versions::Version;
+use protocol::tables::rejection::Rejection;
 
 use super::View;
 use crate::consensus::Index;
@@ -66,13 +66,14 @@ pub(crate) enum Poisoned {
 
 impl BrokenEntry {
     /// Records that `entry` breaks the state machine each time. `was_taken`: the entry is queued, or
-    /// was ever sent to a state machine.
+    /// was ever sent to a state machine. `blamed_error`: the program has named the command as the cause of this error.
     pub(crate) fn note_poison(
         &mut self,
         view: &View<'_>,
         entry: Index,
         was_taken: bool,
         reason: &str,
+        blamed_error: Option<&str>,
     ) -> Poisoned {
         let (copy, is_skipped) = (&view.copy, view.sessions.skips(entry));
         (self.poison, self.poisoned) = (Some(entry), copy.running);
@@ -83,7 +84,7 @@ impl BrokenEntry {
             return Poisoned::Skipped(skipped(entry, reason));
         }
         let raised = Raised { entry, version: copy.running };
-        if let Some(error) = blamed_error(reason) {
+        if let Some(error) = blamed_error {
             self.note_exception(view, raised, error, true);
             if self.expects_skip(view) && self.held(view).is_none() {
                 self.hold(raised, copy.now);
@@ -201,7 +202,7 @@ impl BrokenEntry {
     /// Returns what the caller of a quarantined entry is told.
     pub(crate) fn outcome_of(&self, view: &View<'_>, entry: Index) -> Outcome {
         match self.last_skipped(view).filter(|(skipped, ..)| *skipped == entry) {
-            Some((_, text, _)) => Outcome::Refused(format!("not applied: {text}").into()),
+            Some((_, text, _)) => Outcome::Refused(Rejection::Failed(text.into()).encode()),
             None => skipped_outcome(view.sessions, entry),
         }
     }

@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use protocol::compat::{Capabilities, Worded};
+use protocol::compat::Worded;
+use protocol::machine::Capabilities;
 
 use super::{Results, View};
 use crate::consensus::Index;

@@ -1,6 +1,6 @@
 //! All that the checks see of the second stage.
 
-use protocol::compat::Capabilities;
+use protocol::machine::Capabilities;
 use protocol::machine::versions::Version;
 
 use crate::consensus::{Index, LogId};

@@ -6,7 +6,7 @@
 
 use bytes::{Bytes, BytesMut};
 use prost::Message;
-use protocol::internal::orders::{Ran, Run, Setback};
+use protocol::tables::execution::{Ran, Run, Setback};
 
 use super::{parts, put_head};
 use crate::consensus::Index;

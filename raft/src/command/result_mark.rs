@@ -3,8 +3,8 @@
 use protocol::hex::{from_hex, to_hex};
 use protocol::machine::CommandResult;
 use protocol::machine::surroundings::Surroundings;
-use protocol::machine::tables::Refusal;
 use protocol::machine::versions::Version;
+use protocol::tables::Refusal;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -8,9 +8,9 @@ use std::fmt;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use protocol::client::access::Change;
-use protocol::internal::lineage;
 use protocol::level::{FLOOR, Level};
 use protocol::machine::versions::Version;
+use protocol::tables::lineage;
 use serde::{Deserialize, Serialize};
 
 use super::{ResultMark, parts, put_head};

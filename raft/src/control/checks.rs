@@ -41,7 +41,7 @@ pub(crate) struct Difference {
 
 /// What the comparison says about a state that was computed in other surroundings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Confirmation {
+pub enum Confirmation {
     Equal,
     Differs,
     /// No copy that could confirm it has a checksum.

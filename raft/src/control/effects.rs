@@ -8,10 +8,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::client::effects::WaitingEffect;
-use protocol::internal::queues::{Pace, Queues};
 use protocol::machine::agenda::{
     Attempt, Event, MAX_RUNNING_EFFECTS, MAX_WAITING_EFFECTS, Position, Summary,
 };
+use protocol::tables::queues::{Pace, Queues};
 
 use crate::consensus::Index;
 

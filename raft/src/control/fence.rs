@@ -1,9 +1,9 @@
-//! Raises the [fence](protocol::internal::lineage) when an archiver has found the note of a successor.
+//! Raises the [fence](protocol::tables::lineage) when an archiver has found the note of a successor.
 //!
 //! A cluster that comes back after an outage may have been replaced meanwhile. So its effects wait for the archiver's first
 //! look. Writes never do, because they must not depend on the bucket.
 
-use protocol::internal::lineage::{Change, Succession};
+use protocol::tables::lineage::{Change, Succession};
 
 use super::actions::Actions;
 use super::view::View;

@@ -6,7 +6,7 @@
 //! requests that use them wait. The record's own index would also change the `ETag`s of the writes
 //! just before it.
 
-use protocol::compat::Capabilities;
+use protocol::machine::Capabilities;
 
 use super::actions::{Actions, OwnEntry};
 use super::view::View;

@@ -13,7 +13,7 @@ use super::divergence;
 use super::view::{HOUR_MS, View};
 use crate::command::{MAX_MARKED_ENTRIES, ResultMark, Tagged};
 use crate::consensus::{Index, MachineState, NodeId, Term};
-use crate::counters::ResultNews;
+use crate::observe::reports::ResultNews;
 
 /// Time between two marks. The first one after a pause comes at once.
 const MARK_INTERVAL_MS: u64 = 1_000;

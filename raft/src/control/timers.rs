@@ -12,8 +12,8 @@ use protocol::client::backups::age_text;
 use protocol::client::effects::{
     EffectsAnswer, EffectsRequest, EffectsStatus, MAX_SHOWN_EFFECTS, WaitingEffect,
 };
-use protocol::internal::queues::Queues;
 use protocol::machine::agenda::{Agenda, MAX_LISTED_EFFECTS, Position, Report, Review};
+use protocol::tables::queues::Queues;
 use tokio::sync::watch;
 
 use super::actions::{Actions, OwnEntry};
@@ -213,7 +213,7 @@ impl Timers {
     }
 
     fn digest(&mut self, report: Report, now_ms: u64) {
-        let Report { applied_index, agenda, listed, problem, ended } = report;
+        let Report { applied_index, agenda, listed, problem, ended, .. } = report;
         self.note_agenda(Index(applied_index), agenda, now_ms);
         if self.is_listing {
             self.is_list_stale = listed.len() >= MAX_LISTED_EFFECTS || problem.is_some();

@@ -1,9 +1,9 @@
 //! All that a controller sees.
 
-use protocol::compat::Capabilities;
-use protocol::internal::brakes::Brakes;
-use protocol::internal::lineage::Lineage;
 use protocol::level::Level;
+use protocol::machine::Capabilities;
+use protocol::tables::brakes::Brakes;
+use protocol::tables::lineage::Lineage;
 
 use super::clock::Clock;
 use super::own_copy::OwnCopy;

@@ -292,7 +292,7 @@ mod tests {
 
     #[tokio::test]
     async fn names_are_known_before_this_node_joins() {
-        let (_dir, shared, _events) = crate::api::handles::Shared::for_tests();
+        let (_dir, shared, _events) = crate::api::handles::Handles::for_tests();
         let members = vec![seen(1, Some(10), Some(12_345), State::Alive)];
         let view = View { members, ..View::default() };
         let gossip_view = watch::Sender::new(shared.gossip_view.borrow().clone());
@@ -302,7 +302,7 @@ mod tests {
 
     #[tokio::test]
     async fn recorded_tags_are_said_and_recognised() {
-        let (_dir, shared, _events) = crate::api::handles::Shared::for_tests();
+        let (_dir, shared, _events) = crate::api::handles::Handles::for_tests();
         for (name, is_refused) in [("tag/raft", false), ("tag/refused", true)] {
             shared.node.is_refused.store(is_refused, Ordering::Relaxed);
             assert_eq!(tags(&shared.node, None).role, sentence(name));

@@ -21,9 +21,9 @@ use tokio::time::{sleep, timeout};
 
 use crate::backoff::Backoff;
 use crate::consensus::{AppendRequest, Envelope, Membership, Message, NodeId, Term};
-use crate::counters::Metrics;
 use crate::deadline;
 use crate::membership::node::Node;
+use crate::observe::counters::Metrics;
 use crate::peer::forward::{self, Failure, ForwardItem};
 use crate::peer::greeter::Greeter;
 use crate::peer::peer_contract::{self as contract, AppendEntries, Ballot, PeerServiceClient};

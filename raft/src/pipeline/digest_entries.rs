@@ -9,6 +9,7 @@ mod admission;
 pub(crate) mod ahead;
 pub(crate) mod committed;
 mod controllers;
+mod dispatch;
 mod events;
 mod freshness;
 mod greetings;
@@ -25,9 +26,7 @@ use protocol::client::operator::Plea;
 use protocol::client::{QueryError, SubmitError};
 use tokio::sync::oneshot;
 
-pub(crate) use self::events::Content;
-pub use self::events::Signed;
-pub use self::events::{EntriesActions, EntriesEvent, ExtraEvent, FetchFor, Submission};
+pub use self::events::{EntriesActions, EntriesEvent, FetchFor, Submission, TaggedWrite};
 pub use self::freshness::{AgedMark, CopyAge, Mark};
 pub use self::greetings::{Greeted, Greeting, Heard, Turn};
 pub use crate::control::{Condition, Majority, Verdicts, role_name};
@@ -37,19 +36,19 @@ use self::freshness::Freshness;
 use self::leadership::Handover;
 use self::log_reads::LogReads;
 use self::reads::ReadGroups;
-use super::digest_commits::{DigestCommits, Read};
+use super::digest_commits::{CommitsEvent, DigestCommits};
 use super::leadership_transfer::Transfers;
 use super::outbox::Outbox;
 use super::pending::{Pending, Waiting};
 use super::{HOUSEKEEPING_TICKS, StageError};
 use crate::consensus::{
-    Entry, Envelope, Event, Index, Input, LogId, MachineState, NodeId, Output, Proposal,
-    ProposalError, ProposalId, Raft, RoleName, SnapshotMeta, Status, Token,
+    Entry, Envelope, Event, Index, Input, LogId, MachineState, NodeId, Output, ProposalError,
+    ProposalId, Raft, RoleName, SnapshotMeta, Status, Token,
 };
 use crate::control::{self, Clock, Controllers, LoggedLevel, Reports};
-use crate::counters::Tickets;
 use crate::membership::autopilot::Autopilot;
 use crate::membership::starts::Starts;
+use crate::observe::counters::Tickets;
 use crate::session::SessionTable;
 
 /// Maximum number of waiting commands, and of waiting reads. More callers get `Busy`.
@@ -71,8 +70,6 @@ pub struct DigestEntries {
     next_id: u64,
     /// Proposals of the current step, by rising id, until the core has given them an index.
     proposed: VecDeque<(ProposalId, Waiting)>,
-    /// Until the next turn.
-    signed: Vec<Signed>,
     pending: Pending,
     commands_waiting: Tickets,
     peers_waiting: BTreeMap<Token, (oneshot::Sender<Envelope>, u64)>,
@@ -113,14 +110,12 @@ impl DigestEntries {
     ) -> Self {
         let Status { id, membership, last, .. } = raft.status();
         commits.note_snapshot(raft.snapshot().map_or(Index(0), |snapshot| snapshot.last.index));
-        commits.inherit(tail, last.index);
-        commits.checks.results.node = Some(id);
+        commits.inherit(id, tail, last.index);
         let mut stage = Self {
             raft: Some(raft),
             now: 0,
             next_id: 1,
             proposed: VecDeque::new(),
-            signed: Vec::new(),
             pending: Pending::default(),
             commands_waiting: Tickets::default(),
             peers_waiting: BTreeMap::new(),
@@ -186,12 +181,10 @@ impl DigestEntries {
         self.freshness.advance(clock_ms, steady_ms);
         let ticks = events.iter().take_while(|it| matches!(it, EntriesEvent::Tick)).count();
         let next = self.now + ticks.max(1) as u64;
-        self.commits.note_missed_ticks((steady_ms / self.tick_ms.max(1)).saturating_sub(next));
+        let missed = (steady_ms / self.tick_ms.max(1)).saturating_sub(next);
+        self.commits.handle(CommitsEvent::MissedTicks(missed));
         let mut actions = EntriesActions::default();
         let (mut proposals, tick_before) = (Vec::new(), self.now);
-        for entry in std::mem::take(&mut self.signed) {
-            self.admit_signed(entry, &mut proposals);
-        }
         for event in events.drain(..) {
             self.handle_event(event, &mut proposals, &mut actions);
         }
@@ -207,7 +200,7 @@ impl DigestEntries {
                 if is_housekeeping { control::Turn::Housekeeping } else { control::Turn::Tick };
             self.run_controllers(turn, &mut actions);
         }
-        self.commits.time_ms = self.clock.next_stamp_ms();
+        self.commits.handle(CommitsEvent::Time(self.clock.next_stamp_ms()));
         self.continue_transfer(&mut actions);
         if !self.transfers.is_empty() {
             let status = self.status_with_transfer();
@@ -231,146 +224,27 @@ impl DigestEntries {
 
     /// Whether callers wait here, or this node leads and has results to mark, or a successor.
     fn is_needed(&self) -> bool {
-        let waiting = self.commands_waiting.outstanding() + self.commits.reads.waiting();
+        let waiting = self.commands_waiting.outstanding() + self.commits.waiting_reads();
         let status = self.raft().status();
         let leads = status.role == RoleName::Leader;
         let successor = || self.autopilot.successor(&status, &self.unfit_to_lead(&status), None);
-        let (results, view) = (&self.commits.checks.results, self.commits.view());
+        let copy = self.commits.standing();
         waiting > 0
-            || results.awaits_mark(&view)
-            || leads && (results.has_some_to_mark(&view) || successor().is_some())
+            || copy.awaits_mark
+            || leads && (copy.has_results_to_mark || successor().is_some())
     }
 
     /// Refuses the requests that are in the queue when this stage has stopped.
     pub fn refuse_remaining(&mut self, rest: impl IntoIterator<Item = EntriesEvent>) {
         self.handover.is_draining = true;
-        let is_request =
-            |event: &_| matches!(event, EntriesEvent::Submit(_) | EntriesEvent::Query { .. });
+        let is_request = |event: &_| {
+            matches!(
+                event,
+                EntriesEvent::Submit(_) | EntriesEvent::Write(_) | EntriesEvent::Query { .. }
+            )
+        };
         // A draining stage proposes nothing, so there are no actions.
         drop(self.handle(&mut rest.into_iter().filter(is_request).collect(), 0));
-    }
-
-    /// Collects commands in `proposals`, so that the core gets them in one step.
-    fn handle_event(
-        &mut self,
-        event: EntriesEvent,
-        proposals: &mut Vec<Proposal>,
-        actions: &mut EntriesActions,
-    ) {
-        match event {
-            EntriesEvent::Tick => self.tick(actions),
-            // A refused node neither votes nor acknowledges, and it gets no votes.
-            EntriesEvent::PeerRequest { .. } | EntriesEvent::PeerMessage(_)
-                if self.is_refused() => {}
-            EntriesEvent::Greet { peer, heard, reply } => {
-                drop(reply.send(self.greet(peer, heard.map(|heard| *heard))));
-            }
-            EntriesEvent::Condition(reply) => {
-                let (controllers, view) = self.view();
-                drop(reply.send(controllers.condition(&view)));
-            }
-            EntriesEvent::EtcdUrls(reply) => {
-                let urls = self.reports.etcd_urls().map(|(node, url)| (node, url.clone()));
-                drop(reply.send(urls.collect()));
-            }
-            EntriesEvent::Compare { asks, reply } => {
-                self.commits.checks.checksums.is_urgent |= asks;
-                drop(reply.send(control::comparison(&self.view().1)));
-            }
-            EntriesEvent::Effects(request, reply) => {
-                let (controllers, view) = self.view();
-                let answer = controllers.timers.operate(&view, &request);
-                drop(reply.send(answer.map_err(|declined| declined.to_string())));
-            }
-            EntriesEvent::EffectDropped(position) => {
-                self.controllers.timers.forget_effect(position);
-            }
-            EntriesEvent::OwnFiles(own) => self.reports.files = own.map(|own| *own),
-            EntriesEvent::LacksRoom(lack) => {
-                let status = self.raft().status();
-                self.reports.note(status.id, &status).lack_of_room = lack;
-            }
-            EntriesEvent::Submit(submission) => self.admit(submission, None, proposals),
-            EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
-                let expires = self.commits.deadline(timeout_ticks);
-                self.read(Read::new(query, expires, backlog, reply));
-            }
-            EntriesEvent::CopyAge(reply) => drop(reply.send(self.copy_age())),
-            EntriesEvent::QueryCopy { query, index, timeout_ticks, backlog, reply } => {
-                let expires = self.commits.deadline(timeout_ticks);
-                self.read_copy(Read::new(query, expires, backlog, reply), index);
-            }
-            EntriesEvent::Proven(mark) => self.freshness.note(mark, self.commits.applied()),
-            EntriesEvent::PeerRequest { question, reply } => {
-                let token = Token(self.fresh_id());
-                self.peers_waiting.insert(token, (reply, self.now + PEER_ANSWER_TICKS));
-                let from = question.from;
-                self.step(Input::Message(Envelope { token, ..question }), actions);
-                if self.raft().leader() == Some(from) {
-                    self.clock.note_leader(self.raft().hard_state().term);
-                }
-            }
-            EntriesEvent::PeerMessage(message) if self.handover.declines(&message) => {}
-            EntriesEvent::PeerMessage(message) => self.step(Input::Message(message), actions),
-            EntriesEvent::PeerUnreachable(peer) => self.step(Input::PeerUnreachable(peer), actions),
-            EntriesEvent::SnapshotFailed(peer) => self.step(Input::SnapshotFailed(peer), actions),
-            EntriesEvent::LinkLost(leader) => self.step(Input::LinkLost(leader), actions),
-            EntriesEvent::Synced { batch, hard_state, last } => {
-                // Messages that waited for this sync leave before new messages of the core.
-                let free = self.outbox.synced(batch);
-                self.dispatch(free, actions);
-                self.step(Input::Synced { batch, hard_state, last }, actions);
-            }
-            EntriesEvent::Fetched { purpose: FetchFor::Core, entries } => {
-                self.step(Input::Fetched(entries), actions);
-            }
-            EntriesEvent::Fetched { purpose: FetchFor::Feed, entries } => {
-                self.feed.note_fetched(entries);
-            }
-            EntriesEvent::Fetched { purpose: FetchFor::Client, entries } => {
-                self.log_reads.end(core(self.raft.as_ref()), entries, actions);
-            }
-            EntriesEvent::ReadLog { from, reply } => {
-                self.log_reads.add(core(self.raft.as_ref()), from, reply, actions);
-            }
-            EntriesEvent::FeedGone => self.feed.note_gone(&self.commits),
-            EntriesEvent::SnapshotTaken { meta, oldest } => {
-                actions.compaction_index = Some(oldest.min(meta.last.index));
-                actions.weigh_after = Some(meta.last.index);
-                self.taken = Some(meta);
-            }
-            EntriesEvent::CompactionIndex(index) => self.finish_snapshot(index, actions),
-            EntriesEvent::Describe { index, reply } => {
-                drop(reply.send(self.raft().describe(index)));
-            }
-            EntriesEvent::SnapshotReceived { meta, session_table } => {
-                self.receive_snapshot(meta, session_table, actions);
-            }
-            EntriesEvent::GossipMembers(gossip_members) => {
-                self.autopilot.gossip_members(&gossip_members);
-            }
-            EntriesEvent::Bootstrap(membership) => {
-                self.step(Input::Bootstrap(membership), actions);
-                // The only voter does not need to wait for another leader.
-                self.step(Input::Campaign, actions);
-            }
-            EntriesEvent::Drain => self.drain(actions),
-            EntriesEvent::Status(reply) => drop(reply.send(self.raft().status())),
-            EntriesEvent::TransferLeadership { target, timeout_ticks, reply } => {
-                let start =
-                    leadership::transfer(&self.status_with_transfer(), &self.autopilot, target);
-                self.begin_transfer(start, timeout_ticks, reply, actions);
-            }
-            EntriesEvent::Campaign { timeout_ticks, reply } => {
-                let start = leadership::campaign(&self.raft().status());
-                self.begin_transfer(start, timeout_ticks, reply, actions);
-            }
-            EntriesEvent::Leave { node, reply } => {
-                let status = self.status_as_leader();
-                let answer = status.map(|status| self.autopilot.leave(node, &status, self.now));
-                drop(reply.send(answer));
-            }
-        }
     }
 
     fn tick(&mut self, actions: &mut EntriesActions) {
@@ -466,19 +340,23 @@ impl DigestEntries {
         for (id, read_index) in output.reads {
             self.controllers.timers.end_round(id, true);
             self.freshness.end_read(id, Some(read_index), self.commits.applied());
-            self.read_groups.remove(id).for_each(|id| self.commits.reads.confirm(id, read_index));
+            for id in self.read_groups.remove(id) {
+                self.commits.handle(CommitsEvent::ReadConfirmed(id, read_index));
+            }
         }
         for (id, refusal) in output.refused_reads {
             self.controllers.timers.end_round(id, false);
             self.freshness.end_read(id, None, self.commits.applied());
             let error = stage_error(refusal, QueryError::Busy);
-            self.read_groups.remove(id).for_each(|id| self.commits.reads.refuse(id, error.clone()));
+            for id in self.read_groups.remove(id) {
+                self.commits.handle(CommitsEvent::ReadRefused(id, error.clone()));
+            }
         }
         let core_reads = |fetch| (FetchFor::Core, fetch, MAX_FETCH_BYTES);
         actions.fetch.extend(output.fetch.into_iter().map(core_reads));
         if output.events.iter().any(|event| matches!(event, Event::LeaderChanged { .. })) {
             self.reports.of_leader = None;
-            self.commits.set_other_leader(self.other_leader());
+            self.commits.handle(CommitsEvent::OtherLeader(self.other_leader()));
         }
         for event in &output.events {
             if let Event::MembershipChanged { membership, .. } = event {

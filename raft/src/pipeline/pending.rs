@@ -5,7 +5,7 @@ use protocol::client::SubmitError;
 
 use super::{Reply, StageError, SubmitOutcome};
 use crate::consensus::{Index, LogId, NodeId, Term};
-use crate::counters::Ticket;
+use crate::observe::counters::Ticket;
 use crate::session::CommandId;
 use crate::sorted_queue::SortedQueue;
 

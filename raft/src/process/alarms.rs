@@ -16,9 +16,9 @@ use crate::chores;
 use crate::consensus::Index;
 use crate::fatal::FatalError;
 use crate::membership::start_over;
+use crate::observe::reports::Reports;
 use crate::pipeline::digest_entries::{Condition, Verdicts};
 use crate::process::other_cluster;
-use crate::reports::Reports;
 use crate::settings::Config;
 use crate::snapshots::storage::StoredSnapshot;
 

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::compat::Capabilities;
+use protocol::machine::Capabilities;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 

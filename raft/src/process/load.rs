@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
 
-use protocol::internal::later_effects;
 use protocol::machine::versions::LOADED_LINK;
+use protocol::tables::later_effects;
 
 use super::jump::{FIRST_INDEX_VARIABLE, Jump, Whole};
 use super::stored::Stored;

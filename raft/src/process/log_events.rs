@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use tokio::sync::{mpsc, watch};
 
 use crate::consensus::{BatchNo, HardState, LogId};
-use crate::counters::Metrics;
 use crate::fatal::FatalError;
+use crate::observe::counters::Metrics;
 use crate::pipeline::digest_entries::{EntriesEvent, FetchFor};
 use crate::wal::{ReadError, WalEvent};
 

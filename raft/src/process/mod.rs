@@ -46,7 +46,7 @@ use self::start::Opened;
 use crate::api::handles::Handles;
 use crate::api::http;
 use crate::fatal::FatalError;
-use crate::reports::Reports;
+use crate::observe::reports::Reports;
 use crate::settings::Config;
 
 /// Longest time to stop after a signal, besides the waits for running effects and for a snapshot.

@@ -4,8 +4,8 @@
 //! Only a request that needs no run, such as the opening of a session, is delayed by that, for at most [`RUN_TICKS`].
 //! Together, they cost one message to each peer, one sync there, and one call of the state machine.
 
+use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::digest_entries::ahead::Ahead;
-use crate::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
 
 /// Commands do not wait if there are this many, or if they have this many bytes: a larger batch
 /// saves nothing, and the peers can begin.
@@ -18,39 +18,27 @@ const RUN_TICKS: usize = 3;
 #[derive(Debug, Default)]
 pub(super) struct NextBatch {
     pub(super) commands: Vec<EntriesEvent>,
-    pub(super) signed: Vec<ExtraEvent>,
     bytes: usize,
     /// For how many ticks the oldest command has waited.
     ticks: usize,
 }
 
 impl NextBatch {
-    /// Takes the commands out of `events` and `extras` while something is `ahead` of them. Returns them, in their order,
+    /// Takes the commands out of `events` while something is `ahead` of them. Returns them, in their order,
     /// when that has ended. A write holds them only until the next tick, so that a disk that hangs delays no timeout.
-    pub(super) fn gather(
-        &mut self,
-        events: &mut Vec<EntriesEvent>,
-        extras: &mut Vec<ExtraEvent>,
-        ahead: Ahead,
-    ) {
+    pub(super) fn gather(&mut self, events: &mut Vec<EntriesEvent>, ahead: Ahead) {
         if self.must_wait(events, ahead) {
             self.commands.extend(events.extract_if(.., |event| {
                 let EntriesEvent::Submit(submission) = event else { return false };
                 self.bytes += submission.body.len();
                 true
             }));
-            self.signed.extend(extras.extract_if(.., |event| {
-                let ExtraEvent::Signed(entry) = event else { return false };
-                self.bytes += entry.bytes();
-                true
-            }));
-            if self.commands.len() + self.signed.len() < FULL_COMMANDS && self.bytes < FULL_BYTES {
+            if self.commands.len() < FULL_COMMANDS && self.bytes < FULL_BYTES {
                 return;
             }
         }
         (self.bytes, self.ticks) = (0, 0);
         events.splice(..0, self.commands.drain(..));
-        extras.splice(..0, self.signed.drain(..));
     }
 
     fn must_wait(&mut self, events: &[EntriesEvent], ahead: Ahead) -> bool {
@@ -61,7 +49,7 @@ impl NextBatch {
                 ticks() == 0 && !events.iter().any(|it| matches!(it, EntriesEvent::Synced { .. }))
             }
             Ahead::Run => {
-                if !(self.commands.is_empty() && self.signed.is_empty()) {
+                if !self.commands.is_empty() {
                     self.ticks += ticks();
                 }
                 self.ticks < RUN_TICKS
@@ -87,6 +75,7 @@ mod tests {
             sequence,
             acked_below: 0,
             body: vec![0; bytes].into(),
+            caller: None,
             timeout_ticks: 1,
             reply: oneshot::channel().0,
         })
@@ -94,7 +83,7 @@ mod tests {
 
     /// Returns what the stage gets: the numbers of commands, and 0 for other events.
     fn gather(batch: &mut NextBatch, mut events: Vec<EntriesEvent>, ahead: Ahead) -> Vec<u64> {
-        batch.gather(&mut events, &mut Vec::new(), ahead);
+        batch.gather(&mut events, ahead);
         let number = |event| if let EntriesEvent::Submit(it) = event { it.sequence } else { 0 };
         events.into_iter().map(number).collect()
     }

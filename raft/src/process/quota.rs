@@ -15,8 +15,8 @@ use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
 use crate::api::handles::Handles;
 use crate::chores;
+use crate::observe::reports::RoomReport;
 use crate::pipeline::digest_entries::EntriesEvent;
-use crate::reports::RoomReport;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 /// The same while nothing is written, and the disk is far from full.

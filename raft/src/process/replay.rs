@@ -26,7 +26,7 @@ use crate::backoff::Backoff;
 use crate::command::Kind;
 use crate::consensus::Index;
 use crate::pipeline::ask;
-use crate::pipeline::digest_commits::CommitsStatus;
+use crate::pipeline::digest_commits::{CommitsStatus, Connected};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::snapshot_capture::{Relabelling, SnapshotRequest};
 use crate::settings::Config;
@@ -172,6 +172,7 @@ async fn keep_others_out(
             EntriesEvent::Submit(command) if command.kind != Kind::Quarantine => {
                 drop(command.reply.send(Err(SubmitError::Busy.into())));
             }
+            EntriesEvent::Write(write) => drop(write.reply.send(Err(SubmitError::Busy.into()))),
             EntriesEvent::OwnFiles(_) if is_scratch => {}
             EntriesEvent::Query { reply, .. } if !is_scratch => {
                 let reason = format!("this node is {RESTORING}");
@@ -198,6 +199,7 @@ async fn show_as_not_ready(
         }
         let mut status = real.borrow_and_update().clone();
         if status.is_attached() {
+            status.connected = Connected::Nothing;
             status.machine = Arc::clone(&reason.borrow());
         }
         shown.send_replace(status);
@@ -212,8 +214,11 @@ mod tests {
     #[tokio::test]
     async fn load_is_said_as_recorded() {
         let machine = sentence("status/attached").into();
-        let (real, mut status) =
-            watch::channel(CommitsStatus { machine, ..CommitsStatus::default() });
+        let (real, mut status) = watch::channel(CommitsStatus {
+            machine,
+            connected: Connected::Machine,
+            ..CommitsStatus::default()
+        });
         let (inbox, mut events) = mpsc::channel(1);
         let (snapshot_requests, stop) = (mpsc::channel(1).0, watch::Sender::new(false));
         let mut tasks = Spawner::default();

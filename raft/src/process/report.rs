@@ -11,8 +11,8 @@ use tracing::{info, warn};
 
 use crate::consensus::{Envelope, Event, Membership, Message, NodeId, RoleName, Term, VoteRequest};
 use crate::membership::node::Node;
+use crate::observe::reports::Reports;
 use crate::pipeline::digest_entries::EntriesEvent;
-use crate::reports::Reports;
 
 /// A cause explains the loss of a leader for this long.
 const CAUSE_HOLDS_MS: u64 = 1_000;
@@ -155,7 +155,7 @@ impl Reporter {
         (self.leader, self.cause) = (Some((leader, term)), None);
         let without_leader_ms = self.lost_at_ms.take().map(|at_ms| self.now_ms - at_ms);
         info!(leader = %self.node.named(leader), term = term.0, without_leader_ms, "{news}");
-        self.reports.metrics.leader_term.store(term.0, Ordering::Relaxed);
+        self.reports.leader_term.store(term.0, Ordering::Relaxed);
         self.reports.decide(What::NewLeader { leader: self.name_of(leader), without_leader_ms });
     }
 
@@ -182,11 +182,11 @@ fn is_transfer(message: &Envelope) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::handles::Shared;
+    use crate::api::handles::Handles;
 
     /// Node 1 leads term 1. Returns the log of later changes to `(leader, term)`.
     fn log_of(cause: Option<Cause>, changes: &[(Option<u64>, u64)]) -> String {
-        let (directory, shared, _events) = Shared::for_tests();
+        let (directory, shared, _events) = Handles::for_tests();
         let path = directory.path().join("test.log");
         let log = tracing_subscriber::fmt().with_writer(std::fs::File::create(&path).unwrap());
         let _log = tracing::subscriber::set_default(log.finish());

@@ -14,10 +14,10 @@ use super::AUTHOR;
 use crate::api::handles::Handles;
 use crate::backoff::Backoff;
 use crate::consensus::NodeId;
-use crate::counters::ResultNews;
 use crate::membership::start_over;
+use crate::observe::reports::ResultNews;
 use crate::pipeline::ask;
-use crate::pipeline::digest_entries::ExtraEvent;
+use crate::pipeline::digest_entries::EntriesEvent;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -76,7 +76,7 @@ pub(super) async fn follow_news(shared: Arc<Handles>, mut is_noted: bool) {
             }
         }
         if is_noted && now.is_doubtful {
-            drop(shared.extra_events.send(ExtraEvent::DoubtNoted).await);
+            drop(shared.inbox.send(EntriesEvent::DoubtNoted).await);
         }
         logged = now;
         if timeout(RETRY_PAUSE, news.changed()).await.is_ok_and(|changed| changed.is_err()) {

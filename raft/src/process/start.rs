@@ -30,22 +30,21 @@ use super::last_snapshot::Ending;
 use super::own_files::OwnFiles;
 use super::replay::Replay;
 use super::{RunError, RunMode, Spawner, StorageOptions, Stored, Tasks, level_hold, load, passed};
-use crate::api::handles::Handles;
 use crate::api::operator::stored_backups;
-use crate::consensus::{HardState, Index, LogId, Membership, NodeInfo, Restored};
+use crate::consensus::{HardState, Index, LogId, Membership, NodeInfo, Restored, Term};
 use crate::control::LoggedLevel;
-use crate::counters::Metrics;
 use crate::membership::identity::DataDir;
 use crate::membership::node::Node;
 use crate::membership::start_over;
 use crate::membership::starts::{self, Proof, Remembered, Starts};
+use crate::observe::counters::Metrics;
+use crate::observe::reports::Reports;
 use crate::peer::peer_search::Introductions;
 use crate::peer::peers::Peers;
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::process::other_cluster;
 use crate::process::tasks::log_events;
-use crate::reports::Reports;
 use crate::settings::Config;
 use crate::snapshots::storage::Store;
 use crate::wal::{Disk, Wal, Writer};
@@ -178,7 +177,7 @@ impl Opened {
         let Stored { wal, restored, store, session_table } = stored;
         let has_empty_log = restored.last.index == Index(0);
         let metrics = first_metrics(&wal, &restored);
-        let reports = first_reports(&node, &metrics);
+        let reports = first_reports(&node, &metrics, restored.hard_state.term);
         reports.machine.get_or_init(|| config.state_machine.clone());
 
         // The stages, with what the node's files remember.
@@ -236,9 +235,9 @@ impl Opened {
         let peers = Peers::new(Arc::clone(&node), common.inbox.clone(), Arc::clone(&metrics));
         let (introductions, callers) = Introductions::new(config.peers());
         let local_snapshots = LocalSnapshots::new(store, common.failed.clone());
-        let parts = Parts { config, node, metrics, common, local_snapshots };
-        let shared = parts.shared(&peers, shown_status, introductions);
-        let handles = Handles::new(shared, Arc::clone(&reports), parts.common.extra_events.clone());
+        let parts =
+            Parts { config, node, metrics, reports: Arc::clone(&reports), common, local_snapshots };
+        let handles = Arc::new(parts.handles(&peers, shown_status, introductions));
         let mut launch = Launch { parts, handles, tasks };
 
         let ending = Ending::default();
@@ -268,14 +267,14 @@ fn first_metrics(wal: &Wal, restored: &Restored) -> Arc<Metrics> {
     let metrics = Arc::<Metrics>::default();
     let in_snapshot = restored.snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
     metrics.log_grown_bytes.store(wal.bytes_after(in_snapshot), Ordering::Relaxed);
-    metrics.leader_term.store(restored.hard_state.term.0, Ordering::Relaxed);
     metrics.log_bytes.store(wal.disk_bytes(), Ordering::Relaxed);
     metrics
 }
 
 /// The reports go on from what the last process has stored.
-fn first_reports(node: &Node, metrics: &Arc<Metrics>) -> Arc<Reports> {
+fn first_reports(node: &Node, metrics: &Arc<Metrics>, term: Term) -> Arc<Reports> {
     let reports = Reports::new(metrics);
+    reports.leader_term.store(term.0, Ordering::Relaxed);
     reports.backups.send_replace(stored_backups(&node.directory));
 
     if let Err(error) = reports.decisions.keep_in(&node.directory.join("decisions")) {

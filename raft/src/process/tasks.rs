@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use protocol::client::decisions::What;
 use protocol::client::operator::Plea;
-use protocol::compat::Capabilities;
+use protocol::machine::Capabilities;
 use protocol::task::spawn_blocking;
 use protocol::wall_clock_ms;
 use tokio::sync::{mpsc, watch};
@@ -16,15 +16,15 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
 use crate::consensus::{Envelope, Event, Index, MachineState, Message, NodeId, RoleName};
-use crate::counters::Metrics;
 use crate::membership::autopilot::GossipMember;
+use crate::observe::counters::Metrics;
+use crate::observe::reports::Reports;
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::Senders;
-use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, LinkCall, LinkEvent};
+use crate::pipeline::digest_commits::{CommitsStatus, MachineCall, MachineEvent};
 use crate::pipeline::digest_entries::ahead::{Ahead, EarlyRun};
 use crate::pipeline::digest_entries::rest::Progress;
-use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent, ExtraEvent};
-use crate::pipeline::machine_link::KnownMachine;
+use crate::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent};
 use crate::process::JUMP_FILE;
 use crate::process::drain::{ARCHIVER_VARIABLE, Drain, Unfinished};
 use crate::process::last_snapshot::Ending;
@@ -33,7 +33,6 @@ use crate::process::next_batch::NextBatch;
 use crate::process::report::Reporter;
 use crate::process::round::Round;
 use crate::process::ticks::Ticks;
-use crate::reports::Reports;
 use crate::wal::Writer;
 
 /// Maximum number of events that wait for a stage. If the queue is full, clients get `Busy`, and
@@ -58,8 +57,12 @@ pub(crate) struct PipelineTask {
     pub(crate) senders: Senders,
     /// Bytes of log entries to keep although a snapshot contains them.
     pub(crate) keep_trailing_bytes: u64,
-    /// Events for the second stage, which must not wait behind new commands. The link has a queue of its own.
-    pub(crate) commits: mpsc::Receiver<CommitsEvent>,
+    /// Answers of the state machine, for the second stage. They must not wait behind new commands.
+    pub(crate) link: mpsc::Receiver<MachineEvent>,
+    /// Calls for the state machine.
+    pub(crate) calls: mpsc::Sender<MachineCall>,
+    /// What this node asks of the leader.
+    pub(crate) pleas: mpsc::Sender<(NodeId, Plea)>,
     /// Status of the second stage, for the other tasks; sent only when it changes.
     pub(crate) status: watch::Sender<CommitsStatus>,
     /// Present leader, for tasks that forward requests.
@@ -73,32 +76,10 @@ pub(crate) struct PipelineTask {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-/// Where the task finds [`ExtraEvent`]s and the events of the link, and leaves pleas.
-pub(crate) struct Extras {
-    pub(crate) queue: mpsc::Receiver<ExtraEvent>,
-    pub(crate) link: mpsc::Receiver<LinkEvent>,
-    pub(crate) calls: mpsc::Sender<LinkCall>,
-    pub(crate) machine: watch::Receiver<KnownMachine>,
-    pub(crate) pleas: mpsc::Sender<(NodeId, Plea)>,
-}
-
-impl Extras {
-    fn agenda(&self, leads: bool) -> Option<ExtraEvent> {
-        self.machine.borrow().is_agenda_wanted.store(leads, Ordering::Relaxed);
-        let agenda = self.machine.borrow().agenda.clone();
-        agenda.map(|(index, agenda)| ExtraEvent::Agenda(index, agenda))
-    }
-
-    fn waiting(&mut self) -> impl Iterator<Item = ExtraEvent> {
-        std::iter::from_fn(|| self.queue.try_recv().ok())
-    }
-}
-
 impl PipelineTask {
     /// Runs until `stop`. Then it finishes the requests in progress, and syncs the log.
     pub(crate) async fn run(
         mut self,
-        mut extras: Extras,
         reports: Arc<Reports>,
         mut ending: Ending,
         mut stop: watch::Receiver<bool>,
@@ -108,9 +89,10 @@ impl PipelineTask {
         let began = std::time::Instant::now();
         let mut ticks = Ticks::new(self.tick, Instant::now());
         let mut alarm = pin!(sleep_until(ticks.wakes_at()));
-        let (mut events, mut extra_events) = (Vec::with_capacity(BATCH_EVENTS), Vec::new());
-        let (mut commits_events, mut next_batch) = (Vec::new(), NextBatch::default());
-        let (mut link_events, mut round) = (Vec::new(), Round::default());
+        let mut events = Vec::with_capacity(BATCH_EVENTS);
+        let mut link_events = Vec::new();
+        let mut next_batch = NextBatch::default();
+        let mut round = Round::default();
         // A state machine that has not attached yet is no news.
         let mut is_broken = true;
         let membership = self.stage.raft().status().membership;
@@ -131,21 +113,16 @@ impl PipelineTask {
                 }
                 () = &mut alarm => {}
                 Ok(()) = self.synced.changed() => synced = true,
-                Some(event) = extras.link.recv() => link_events.push(event),
-                Some(event) = self.commits.recv() => commits_events.push(event),
+                Some(event) = self.link.recv() => link_events.push(event),
                 _ = self.inbox.recv_many(&mut events, BATCH_EVENTS) => {}
-                1.. = extras.queue.recv_many(&mut extra_events, BATCH_EVENTS) => {}
             }
             if let passed @ 1.. = ticks.take(Instant::now()) {
                 events.splice(..0, (0..passed).map(|_| EntriesEvent::Tick));
-                self.begin_tick(&extras, &reports);
+                self.begin_tick(&reports);
             }
             self.add_waiting(&mut events, synced);
-            extra_events.extend(extras.waiting().take(BATCH_EVENTS - extra_events.len()));
-            link_events
-                .extend(std::iter::from_fn(|| extras.link.try_recv().ok()).take(BATCH_EVENTS));
-            next_batch.gather(&mut events, &mut extra_events, Ahead::of(&self.stage, &link_events));
-            extra_events.drain(..).for_each(|event| self.stage.handle_extra(event));
+            link_events.extend(std::iter::from_fn(|| self.link.try_recv().ok()).take(BATCH_EVENTS));
+            next_batch.gather(&mut events, Ahead::of(&self.stage, &link_events));
             self.note_gossip(&events);
             let steady_ms = in_ms(began.elapsed());
             reporter.sleep_ms = in_ms(ticks.pause());
@@ -158,9 +135,7 @@ impl PipelineTask {
                 self.end_round(&mut round);
             }
 
-            let waiting = std::iter::from_fn(|| self.commits.try_recv().ok());
-            commits_events.extend(waiting.take(BATCH_EVENTS));
-            let actions = self.stage.run_second_stage(&mut link_events, &mut commits_events, true);
+            let actions = self.stage.run_second_stage(&mut link_events, true);
             reporter.report(&actions.events, &actions.send);
             if let Some(state) = actions.machine {
                 self.report_machine(state, &mut is_broken, &reports);
@@ -172,7 +147,7 @@ impl PipelineTask {
             if waits_until.is_none() {
                 self.end_round(&mut round);
             }
-            self.publish_commits(&extras.calls);
+            self.publish_commits();
             ticks.plan(Progress::of(&self.stage), || self.stage.due_in_ticks());
             let wakes_at = waits_until.into_iter().fold(ticks.wakes_at(), Instant::min);
             if alarm.deadline() != wakes_at {
@@ -190,21 +165,16 @@ impl PipelineTask {
             );
         }
         self.inbox.close();
-        extras.queue.close();
-        let NextBatch { commands: gathered, signed, .. } = next_batch;
-        signed.into_iter().chain(extras.waiting()).for_each(|event| self.stage.handle_extra(event));
         let queued = std::iter::from_fn(|| self.inbox.try_recv().ok());
-        self.stage.refuse_remaining(gathered.into_iter().chain(queued));
+        self.stage.refuse_remaining(next_batch.commands.into_iter().chain(queued));
         let closed = spawn_blocking(move || self.log.close()).await;
         if let Err(panic) = closed {
             tracing::error!(%panic, "the log thread panicked");
         }
     }
 
-    fn begin_tick(&mut self, extras: &Extras, reports: &Reports) {
-        let leads = self.stage.raft().role() == RoleName::Leader;
-        extras.agenda(leads).into_iter().for_each(|event| self.stage.handle_extra(event));
-        self.publish_results(extras, reports);
+    fn begin_tick(&mut self, reports: &Reports) {
+        self.publish_results(reports);
         self.peers.close_removed();
         // Wakes the requests that wait for a new entry. Once a tick is enough: under load, they then
         // get many entries at a time.
@@ -225,13 +195,13 @@ impl PipelineTask {
 
     /// The stage does not know forwarded requests, but they need the connections of this task.
     fn unfinished(&self, reports: &Reports) -> Unfinished {
-        let requests_wait = self.metrics.requests_waiting.outstanding() > 0;
+        let requests_wait = reports.requests_waiting.outstanding() > 0;
         let status = self.stage.raft().status();
         if requests_wait && status.leader.is_some_and(|leader| leader != status.id) {
             Unfinished::Forwarded
         } else if self.archiver_is_behind(reports) {
             Unfinished::Archiver
-        } else if requests_wait || self.metrics.http_connections.outstanding() > 0 {
+        } else if requests_wait || reports.http_connections.outstanding() > 0 {
             Unfinished::Clients
         } else if self.stage.is_drained() {
             Unfinished::Nothing
@@ -304,7 +274,7 @@ impl PipelineTask {
         &self.log
     }
 
-    fn publish_results(&mut self, extras: &Extras, reports: &Reports) {
+    fn publish_results(&mut self, reports: &Reports) {
         // The key-value store has no checks, and they would cost it a view of the cluster.
         if !Capabilities::of_type(&self.status.borrow().cluster_machine).has_user_code() {
             return;
@@ -312,16 +282,16 @@ impl PipelineTask {
         let news = self.stage.result_news();
         reports.results.send_if_modified(|known| std::mem::replace(known, news) != *known);
         // While the last plea is on its way, its repetition is dropped.
-        _ = self.stage.take_plea().map(|plea| extras.pleas.try_send(plea));
+        _ = self.stage.take_plea().map(|plea| self.pleas.try_send(plea));
     }
 
     /// Passes on the calls and the status of the second stage.
-    fn publish_commits(&mut self, calls: &mpsc::Sender<LinkCall>) {
-        while calls.capacity() > 0
+    fn publish_commits(&mut self) {
+        while self.calls.capacity() > 0
             && let Some(call) = self.stage.next_link_call()
         {
             // If the queue is closed, the process is stopping.
-            drop(calls.try_send(call));
+            drop(self.calls.try_send(call));
         }
         let status = self.stage.commits().status();
         self.status.send_if_modified(|known| std::mem::replace(known, status) != *known);

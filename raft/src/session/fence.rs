@@ -1,10 +1,10 @@
-//! What the session table does in a cluster that a restore has [replaced](protocol::internal::lineage).
+//! What the session table does in a cluster that a restore has [replaced](protocol::tables::lineage).
 
 use std::sync::Arc;
 
 use protocol::client::SubmitError;
-use protocol::internal::edits::Edit;
-use protocol::internal::lineage::Lineage;
+use protocol::tables::edits::Edit;
+use protocol::tables::lineage::Lineage;
 
 use super::SessionTable;
 use crate::command::{Command, Kind};
@@ -45,7 +45,7 @@ impl SessionTable {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use protocol::internal::lineage::{Change, Succession};
+    use protocol::tables::lineage::{Change, Succession};
 
     use super::*;
     use crate::command::Tagged;

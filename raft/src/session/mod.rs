@@ -36,10 +36,10 @@ use std::sync::Arc;
 pub use protocol::client::CommandId;
 use protocol::client::access::Access;
 use protocol::client::{Outcome, SubmitError};
-use protocol::compat::Capabilities;
-use protocol::internal::NOT_APPLIED;
 use protocol::level::Level;
+use protocol::machine::Capabilities;
 use protocol::machine::versions::Version;
+use protocol::tables::rejection::Rejection;
 use ring::digest;
 
 pub(crate) use self::proofs::Proofs;
@@ -665,7 +665,8 @@ pub(crate) fn skipped_outcome(sessions: &Sessions, entry: Index) -> Outcome {
         return quarantined_outcome(entry);
     }
     Outcome::Refused(
-        format!("{NOT_APPLIED}entry {entry} was skipped before it had a result").into(),
+        Rejection::Failed(format!("entry {entry} was skipped before it had a result").into())
+            .encode(),
     )
 }
 

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeSet;
 
-use protocol::internal::brakes::{Brakes, Pause};
-use protocol::internal::edits::Edit;
-use protocol::internal::orders::{Cause, Setback};
 use protocol::machine::versions::Version;
+use protocol::tables::brakes::{Brakes, Pause};
+use protocol::tables::edits::Edit;
+use protocol::tables::execution::{Cause, Setback};
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Command, ResultPart};
@@ -190,7 +190,7 @@ impl Note {
 
 #[cfg(test)]
 mod tests {
-    use protocol::internal::orders::{Ran, Run};
+    use protocol::tables::execution::{Ran, Run};
 
     use super::*;
 

@@ -58,9 +58,9 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes};
 use protocol::client::access::Access;
 use protocol::client::{CommandId, Outcome, SESSION_WINDOW};
-use protocol::internal::lineage::Lineage;
 use protocol::level::Level;
 use protocol::machine::versions::Version;
+use protocol::tables::lineage::Lineage;
 
 use super::proofs::Proofs;
 use super::resolution::Resolution;

@@ -7,7 +7,7 @@ use protocol::machine::agenda::{Agenda, Attempt, Event, MARK, Position, Report, 
 use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, NodeId, Restored};
 use raft::pipeline::digest_commits::{MachineEvent, MachineTask};
-use raft::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
+use raft::pipeline::digest_entries::EntriesEvent;
 
 use super::fixture::{self, Machine, attached, commits, run, three};
 use crate::support::membership;
@@ -57,8 +57,8 @@ impl Machine for Program {
         Some(MachineEvent::Applied { results: vec![CommandResult::Skipped; entries.len()] })
     }
 
-    fn told(&self) -> Option<ExtraEvent> {
-        self.tells.then(|| ExtraEvent::Agenda(Index(self.applied_index), self.agenda()))
+    fn told(&self) -> Option<EntriesEvent> {
+        self.tells.then(|| EntriesEvent::Agenda(Index(self.applied_index), self.agenda()))
     }
 }
 

@@ -10,7 +10,7 @@ use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, LogId, MachineState, Payload, ReadId, Term};
-use raft::counters::Ticket;
+use raft::observe::counters::Ticket;
 use raft::pipeline::backlog::Backlog;
 use raft::pipeline::digest_commits::{
     CommitsEvent, DigestCommits, LinkCall, MachineCall, MachineEvent, MachineTask, Read,

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use protocol::internal::orders::{Answer, Order};
 use protocol::level::FLOOR;
+use protocol::tables::execution::{Answer, Order};
 use raft::command::{Command, Kind};
 use raft::consensus::{
     Config, Entry, Envelope, HardState, Index, LogId, MachineState, Membership, Message, NodeId,
@@ -17,7 +17,7 @@ use raft::pipeline::digest_commits::{
     DigestCommits, LinkCall, LinkEvent, MachineEvent, MachineTask,
 };
 use raft::pipeline::digest_entries::{
-    Condition, DigestEntries, EntriesActions, EntriesEvent, ExtraEvent, Greeting, Heard, Turn,
+    Condition, DigestEntries, EntriesActions, EntriesEvent, Greeting, Heard, Turn,
 };
 use raft::pipeline::{Reply, SubmitOutcome};
 use raft::session::Sessions;
@@ -49,7 +49,7 @@ pub(crate) trait Machine {
     }
 
     /// Returns the agenda from its last answer to a batch.
-    fn told(&self) -> Option<ExtraEvent> {
+    fn told(&self) -> Option<EntriesEvent> {
         None
     }
 }
@@ -167,7 +167,7 @@ impl<M: Machine> Node<M> {
         self.answers.extend(self.machine.tick().map(LinkEvent::from));
         self.machine.told().into_iter().for_each(|agenda| self.stage.handle_extra(agenda));
         if self.notes_doubt && self.stage.result_news().is_doubtful {
-            self.stage.handle_extra(ExtraEvent::DoubtNoted);
+            self.stage.handle_extra(EntriesEvent::DoubtNoted);
         }
         self.inbox.push(EntriesEvent::Tick);
         let inbox = std::mem::take(&mut self.inbox);
@@ -232,7 +232,7 @@ pub(crate) fn run(nodes: &mut [Node<impl Machine>], ticks: usize) {
         let sent = nodes[from].tick();
         if let Some((NodeId(leader), plea)) = nodes[from].stage.take_plea() {
             let leader = &mut nodes[usize::try_from(leader).unwrap() - 1];
-            leader.stage.handle_extra(ExtraEvent::Plea(NodeId(from as u64 + 1), plea));
+            leader.stage.handle_extra(EntriesEvent::Plea(NodeId(from as u64 + 1), plea));
         }
         for to in (0..count).filter(|to| *to != from) {
             let peer = NodeId(to as u64 + 1);

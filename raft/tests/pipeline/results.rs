@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use protocol::client::Outcome;
 use protocol::machine::CommandResult;
+use protocol::machine::Trace;
 use protocol::machine::agenda::Event;
-use protocol::machine::calls::Trace;
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
@@ -14,7 +14,7 @@ use raft::pipeline::backlog::Backlog;
 use raft::pipeline::digest_commits::{
     Capture, CommitsEvent, Detail, LinkEvent, MachineEvent, MachineTask,
 };
-use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent, ExtraEvent};
+use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -179,7 +179,7 @@ fn replay_that_differs_waits_until_it_is_undone_or_accepted() {
     node.restart_with(7, "2.0");
     node.pass_ms(2_000);
     let (reply, mut has_waited) = oneshot::channel();
-    node.stage.handle_extra(ExtraEvent::Recompute(reply));
+    node.stage.handle_extra(EntriesEvent::Recompute(reply));
     assert_eq!(has_waited.try_recv(), Ok(true));
     assert_eq!(node.read(false), "7");
     node.restart_with(7, "2.0");
@@ -234,7 +234,7 @@ fn answer_of_the_leader_stands_although_both_followers_have_another_package() {
     nodes[0].pass_ms(10);
     let (_, plea) =
         (0..60).find_map(|_| (nodes[1].pass_ms(10), nodes[1].stage.take_plea()).1).unwrap();
-    nodes[0].stage.handle_extra(ExtraEvent::Plea(NodeId(2), plea));
+    nodes[0].stage.handle_extra(EntriesEvent::Plea(NodeId(2), plea));
     let sent = nodes[0].stage.handle(&mut vec![EntriesEvent::Tick], 1_000).send;
     assert!(
         sent.iter().any(|it| it.to == NodeId(2) && matches!(it.body, Message::InstallSnapshot(_)))
@@ -406,7 +406,7 @@ fn leader_names_new_surroundings_only_after_its_replay() {
 fn accepted_copy_replaces_the_others_but_not_a_healthy_one() {
     let recompute = |node: &mut Node| {
         let (reply, mut has_waited) = oneshot::channel();
-        node.stage.handle_extra(ExtraEvent::Recompute(reply));
+        node.stage.handle_extra(EntriesEvent::Recompute(reply));
         has_waited.try_recv().unwrap()
     };
     let mut nodes = cluster(7, "2.0");
@@ -433,7 +433,7 @@ fn results_that_can_never_be_repeated_are_accepted_once() {
         node.restart_with(random, "1.0");
         node.pass_ms(2_000);
         let (reply, mut has_waited) = oneshot::channel();
-        node.stage.handle_extra(ExtraEvent::RecomputeUnchecked(reply));
+        node.stage.handle_extra(EntriesEvent::RecomputeUnchecked(reply));
         assert_eq!(has_waited.try_recv(), Ok(random == 7));
         assert_eq!(node.read(false), random.to_string());
     }

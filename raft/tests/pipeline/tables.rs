@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use protocol::client::Outcome;
-use protocol::internal::orders::{Answer, Batch, Cause, Order, Ran, Repeated, Run, Setback};
 use protocol::level::{KNOWN, Level};
 use protocol::machine::CommandResult;
-use protocol::machine::entries::EntryBlob;
+use protocol::machine::entries::EntryBatch;
+use protocol::tables::execution::{Answer, Batch, Cause, Order, Ran, Repeated, Run, Setback};
 use raft::command::Kind;
 use raft::consensus::{Index, LogId, NodeId, Restored, Term};
 use raft::pipeline::SubmitOutcome;
@@ -45,7 +45,7 @@ impl Tables {
     fn run(&mut self, batch: Batch) -> Ran {
         assert_eq!(batch.first_index, self.applied.index.0 + 1);
         let mut ran = Ran { last_index: self.applied.index.0, ..Ran::default() };
-        let blob = EntryBlob::from_bytes(batch.entries);
+        let blob = EntryBatch::from_bytes(batch.entries);
         self.levels.push(blob.level());
         let entries = blob.decode().unwrap();
         for (index, entry) in (batch.first_index..).zip(entries) {

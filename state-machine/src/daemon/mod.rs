@@ -46,10 +46,10 @@ pub use crate::daemon::error::DaemonError;
 use crate::daemon::repair::Repairs;
 use crate::daemon::settings::{Config, MachineKind, ProcessConfig};
 use crate::kv::{DiskEngine, Kv, MemoryEngine};
-use crate::machine::any::AnyMachine;
+use crate::machine::MachineError;
 use crate::machine::attachment::AttachmentFile;
+use crate::machine::hosted::{AnyMachine, Hosted};
 use crate::machine::register::Register;
-use crate::machine::{Machine, MachineError};
 use crate::os::files::replace_file;
 use crate::programs::any::any_program;
 use crate::programs::subprocess::process::CommandLine;
@@ -59,7 +59,7 @@ use crate::server::host::Host;
 use crate::server::rpc::Connection;
 use crate::server::worker::{self, Ended, MachineHandle, Panic};
 
-/// Maximum number of connections at a time. Raft needs two.
+/// Maximum number of connections at a time. Raft needs three.
 pub const MAX_CONNECTIONS: usize = 64;
 
 /// Time to send pending answers when the process stops.
@@ -107,23 +107,23 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), D
 ///
 /// # Errors
 /// [`DaemonError`]. Acknowledged entries are not affected.
-pub async fn run_machine<M: Machine>(
+pub async fn run_machine<M: Hosted>(
     config: ProcessConfig,
     open: impl FnOnce(&Path) -> Result<M, DaemonError>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     let directory = config.data_dir.join("machine");
     let _lock = lock(&directory)?;
-    let machine = open(&directory)?;
+    let machine = AnyMachine::new(open(&directory)?);
     if machine.applied().index == 0 {
         repair::forget_damaged_owner(&directory)?;
     }
-    serve(&config, &directory, AnyMachine::new(machine), stop).await
+    serve(&config, &directory, machine, stop).await
 }
 
 /// Like [`run_machine`], for a state machine whose files are all in its directory. Damaged files
 /// are set aside for the next start.
-pub(crate) async fn run_with_files<M: Machine>(
+pub(crate) async fn run_with_files<M: Hosted>(
     config: ProcessConfig,
     open: impl FnOnce(&Path) -> Result<M, DaemonError>,
     stop: impl Future<Output = ()>,
@@ -177,7 +177,7 @@ async fn run_kv(config: ProcessConfig, stop: impl Future<Output = ()>) -> Result
     Ok(())
 }
 
-async fn open_and_serve<M: Machine>(
+async fn open_and_serve<M: Hosted>(
     config: &ProcessConfig,
     directory: &Path,
     open: impl FnOnce(&Path) -> Result<M, DaemonError>,

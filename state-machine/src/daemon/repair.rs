@@ -11,8 +11,9 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use crate::machine::MachineError;
 use crate::machine::attachment::{ATTACHMENT_FILE, AttachmentFile, AttachmentStore};
-use crate::machine::{Machine, MachineError};
+use crate::machine::hosted::AnyMachine;
 use crate::os::files::{DAMAGED, sync_directory};
 use crate::programs::versions;
 
@@ -56,7 +57,10 @@ pub(crate) fn prepare(directory: &Path) -> Result<(), MachineError> {
 }
 
 /// Returns the state machine, unless it has a state but no attachment.
-pub(crate) fn with_owner<M: Machine>(machine: M, directory: &Path) -> Result<M, MachineError> {
+pub(crate) fn with_owner(
+    machine: AnyMachine,
+    directory: &Path,
+) -> Result<AnyMachine, MachineError> {
     if machine.applied().index > 0 && AttachmentFile::new(directory).load()?.is_none() {
         let what = format!("{} is missing", directory.join(ATTACHMENT_FILE).display());
         return Err(MachineError::Damaged { doing: "reading the attachment", what });

@@ -13,7 +13,8 @@ use tokio::sync::oneshot;
 use super::{DaemonError, run_machine, run_with_files};
 use crate::daemon::settings::{ProcessConfig, ProgramConfig};
 use crate::daemon::trials::service::{Keeper, Starter, TrialEnd};
-use crate::machine::{Attachment, Machine, MachineError};
+use crate::machine::hosted::Hosted;
+use crate::machine::{Attachment, MachineError};
 use crate::os::files::create_directory;
 use crate::programs::any::any_program;
 use crate::programs::subprocess::effect_workers::EffectWorkers;
@@ -62,7 +63,7 @@ impl<L: Launcher> Starter for Runner<L> {
 
     fn probe(&self, directory: &Path, choice: Choice) -> Result<(), DaemonError> {
         let program = self.open(&directory.join("machine"), Some(choice))?;
-        Ok(any_program(program, Setup::for_node(None)).start(&NO_OWNER)?)
+        Ok(any_program(program, Setup::for_node(None)).start_for(&NO_OWNER, false)?)
     }
 
     fn serve_trial(

@@ -34,8 +34,8 @@ mod walk;
 
 use std::io::Read;
 use std::ops::Bound;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -47,7 +47,7 @@ use protocol::level::Level;
 use protocol::machine::entries::Entry;
 use protocol::machine::{CommandResult, ValidationResult};
 
-use crate::machine::limits::{MAX_ANSWER_BYTES, MAX_KEPT_BYTES, result_bytes};
+use crate::machine::limits::{MAX_ANSWER_BYTES, result_bytes};
 use crate::machine::{Agenda, LogId, Machine, MachineError, RestoreFailure};
 use crate::os::mutex::locked;
 use batch::Batch;
@@ -131,11 +131,6 @@ impl<E: Engine> Machine for Kv<E> {
         "kv"
     }
 
-    fn version(&self) -> &'static str {
-        static VERSION: LazyLock<String> = LazyLock::new(protocol::level::store_version);
-        &VERSION
-    }
-
     fn applied(&self) -> LogId {
         self.engine.applied()
     }
@@ -156,7 +151,7 @@ impl<E: Engine> Machine for Kv<E> {
         let mut applied = self.engine.applied();
         let mut batch = Batch::open(&self.engine)?;
         let mut results = Vec::with_capacity(entries.len());
-        let mut room_bytes = MAX_ANSWER_BYTES + MAX_KEPT_BYTES;
+        let mut room_bytes = MAX_ANSWER_BYTES;
         for entry in entries {
             let floor = entry.header.index_floor();
             if batch.is_full() || floor.is_some() {

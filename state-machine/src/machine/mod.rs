@@ -2,21 +2,21 @@
 //! methods. In a real process, they run on one thread that belongs to the state machine,
 //! unless it [is quick](Machine::is_quick).
 
-// The one type for all state machines.
-#[cfg_attr(not(clippy), doc(hidden))]
-pub mod any;
 // The owner of a state machine's data.
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod attachment;
 // The checksum of a state, by which copies are compared.
 pub(crate) mod checksum;
+// What the server needs beyond the trait.
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod hosted;
 pub(crate) mod limits;
 // Timers and outcomes that have failed or were refused.
 pub(crate) mod mishaps;
 pub mod register;
 // What tables can do beyond the trait: run entries on the leader, and repeat their writes.
 #[cfg_attr(not(clippy), doc(hidden))]
-pub mod runs_once;
+pub mod tables;
 
 use std::io::{self, Read};
 use std::sync::OnceLock;
@@ -25,15 +25,13 @@ use std::time::Duration;
 
 pub use bytes::Bytes;
 use protocol::compat::Worded;
+use protocol::machine::Trace;
 pub use protocol::machine::agenda::{Agenda, Attempt, Effect, Event, Position};
-use protocol::machine::calls::Trace;
 pub use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
-use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::Version;
 pub use protocol::machine::{CommandResult, LogId, Notice, ValidationResult};
 use thiserror::Error;
-use tokio::sync::oneshot;
 
 /// Owner of a state machine's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,8 +90,7 @@ pub trait Machine: Send + 'static {
     /// state machines of another type.
     fn name(&self) -> &'static str;
 
-    /// Version of the state machine. A wrapper of `Kv` must forward it, because it names the
-    /// [level](protocol::level) of the store.
+    /// Version of the state machine, for the log of `raft`.
     fn version(&self) -> &'static str {
         env!("CARGO_PKG_VERSION")
     }
@@ -101,12 +98,6 @@ pub trait Machine: Send + 'static {
     /// Checksum of the running program, if its node keeps versions of it.
     fn program_version(&self) -> Option<Version> {
         OWN_VERSION.get().copied()
-    }
-
-    /// The interpreter and the packages of the running program.
-    #[doc(hidden)]
-    fn surroundings(&self) -> Surroundings {
-        Surroundings::default()
     }
 
     /// Prepares the state machine when `raft` attaches. A state machine without a separate program
@@ -189,23 +180,6 @@ pub trait Machine: Send + 'static {
         self.query(query)
     }
 
-    /// Returns whether its node keeps tables for it.
-    #[doc(hidden)]
-    fn has_tables(&self) -> bool {
-        false
-    }
-
-    /// Begins a query that holds up no command. It may see later entries. `None` if it cannot.
-    #[doc(hidden)]
-    fn query_beside(
-        &self,
-        query: &Bytes,
-        time_ms: u64,
-    ) -> Option<oneshot::Receiver<CommandResult>> {
-        let _ = (query, time_ms);
-        None
-    }
-
     /// Returns when the state needs an entry, and how many effects wait in it. With `Some`, `apply`
     /// also gets [events](Entry::event). That must not change between two calls of `start`.
     fn agenda(&self) -> Option<Agenda> {
@@ -244,8 +218,8 @@ pub trait Machine: Send + 'static {
         let _ = callers;
     }
 
-    /// Says which [level](protocol::machine::entries::EntryBlob::level) the next entries have.
-    #[doc(hidden)]
+    /// Says which [level](protocol::machine::entries::EntryBatch::level) the next entries have. A wrapper of `Kv`
+    /// forwards this method.
     fn follow_level(&mut self, level: u16) {
         let _ = level;
     }
@@ -373,7 +347,7 @@ pub trait Machine: Send + 'static {
     }
 }
 
-/// More than all batches in flight have. A caller that does not ask for the traces never takes them.
+/// More than a batch has. A wrapper that does not forward [`Machine::take_traces`] never takes them.
 pub(crate) const MAX_TRACES: usize = 1 << 18;
 
 /// Effects by position, or why they cannot be listed.

@@ -5,25 +5,26 @@
 //! first answer, a program counts as one that owns an empty state. Only `raft` can know that a program
 //! which does not start has tables.
 
-use std::ops::{Deref, DerefMut};
+use protocol::machine::ProgramInfo;
+use protocol::machine::failure::{Failure, FailureKind};
 
-use crate::machine::any::{AnyMachine, Holder};
-use crate::machine::runs_once::RunsOnce;
+use crate::machine::hosted::{AnyMachine, Hosted};
+use crate::machine::tables::TablesMachine;
 use crate::machine::{Attachment, Machine, MachineError};
 use crate::programs::own_state::Program;
 use crate::programs::subprocess::{Instance, Launcher};
 use crate::programs::with_tables::{Setup, WithTables, open_tables};
 
 /// Returns the state machine for a program that has not started yet.
-pub(crate) fn any_program<L: Launcher>(program: Instance<L>, setup: Setup<L>) -> impl Machine {
-    AnyMachine(Box::new(Chosen::OwnState(Program::around(program), setup)))
+pub(crate) fn any_program<L: Launcher>(program: Instance<L>, setup: Setup<L>) -> AnyMachine {
+    AnyMachine::new(Chosen::OwnState(Program::around(program), setup))
 }
 
 impl<L: Launcher> Program<L> {
-    /// Gives it tables, if it asks for them. Their rows without `ORDER BY` can come in reverse.
+    /// Returns the program as a node would host it, with tables if it asks for them. Their rows without `ORDER BY` can come in reverse.
     #[doc(hidden)]
-    pub fn with_tables(self, reverses_rows: bool) -> impl Machine {
-        AnyMachine(Box::new(Chosen::OwnState(self, Setup::for_test(reverses_rows))))
+    pub fn hosted(self, reverses_rows: bool) -> AnyMachine {
+        AnyMachine::new(Chosen::OwnState(self, Setup::for_test(reverses_rows)))
     }
 }
 
@@ -48,71 +49,81 @@ impl<L: Launcher> Chosen<L> {
     }
 }
 
-impl<L: Launcher> Deref for Chosen<L> {
-    type Target = dyn Machine;
-
-    fn deref(&self) -> &Self::Target {
+impl<L: Launcher> Hosted for Chosen<L> {
+    fn as_machine(&self) -> &dyn Machine {
         match self {
             Self::OwnState(machine, _) => machine,
             Self::WithTables(machine) => machine,
             Self::Neither => unreachable!("each handover ends with a state machine"),
         }
     }
-}
 
-impl<L: Launcher> DerefMut for Chosen<L> {
-    fn deref_mut(&mut self) -> &mut Self::Target {
+    fn as_machine_mut(&mut self) -> &mut dyn Machine {
         match self {
             Self::OwnState(machine, _) => machine,
             Self::WithTables(machine) => machine,
             Self::Neither => unreachable!("each handover ends with a state machine"),
         }
     }
-}
 
-impl<L: Launcher> Holder for Chosen<L> {
-    fn runs_once(&mut self) -> Option<&mut dyn RunsOnce> {
+    fn tables(&self) -> Option<&dyn TablesMachine> {
         if let Self::WithTables(machine) = self { Some(machine) } else { None }
     }
 
-    fn keep_tables(&mut self) {
-        match self {
-            Self::OwnState(_, setup) => setup.keeps_tables = true,
-            Self::WithTables(machine) => machine.setup.keeps_tables = true,
-            Self::Neither => {}
-        }
+    fn tables_mut(&mut self) -> Option<&mut dyn TablesMachine> {
+        if let Self::WithTables(machine) = self { Some(machine) } else { None }
     }
 
-    fn lacks_program(&self) -> Option<&str> {
-        if let Self::WithTables(machine) = self { machine.lacks_program() } else { None }
-    }
-
-    fn step_to_admission(&self) -> Option<String> {
-        if let Self::WithTables(machine) = self { machine.step_to_admission() } else { None }
-    }
-
-    fn start_machine(&mut self, owner: &Attachment) -> Result<(), MachineError> {
-        if self.lacks_program().is_some() {
+    fn start_for(&mut self, owner: &Attachment, keeps_tables: bool) -> Result<(), MachineError> {
+        // Tables that go on alone look for their program by themselves.
+        if self.with_tables().is_some_and(|it| it.lacks_program().is_some()) {
             return Ok(());
         }
         let started = self.start_program(owner);
-        if let (Err(MachineError::Program(_)), Self::OwnState(machine, setup)) = (&started, &*self)
-            && setup.keeps_tables
-        {
+        let (Err(MachineError::Program(reason)), true) = (&started, keeps_tables) else {
+            return started;
+        };
+
+        if let Self::OwnState(machine, _) = self {
             let tables = open_tables(machine.instance(), owner)?;
             self.hand_over(|it, setup| Self::WithTables(WithTables::new(it, tables, setup)));
         }
-        let Self::WithTables(machine) = self else { return started };
-        match (started, std::mem::take(&mut machine.setup.keeps_tables)) {
-            (Err(MachineError::Program(reason)), true) => machine.go_on_alone(*owner, &reason),
-            (started, _) => started,
+        let Self::WithTables(machine) = self else { unreachable!("the tables are open") };
+        machine.go_on_alone(*owner, reason)
+    }
+
+    fn failure(&self, reason: String) -> Failure {
+        let program = self.instance();
+        let kind =
+            if program.is_running() { FailureKind::NotReady } else { FailureKind::Restarting };
+        Failure { kind, reason, poison: program.poison(), blames_command: program.blames_command() }
+    }
+
+    fn program_info(&self) -> ProgramInfo {
+        let tables = self.with_tables();
+        ProgramInfo {
+            surroundings: self.instance().surroundings(),
+            failure: tables.and_then(WithTables::lacks_program).map(str::to_owned),
+            not_admitted: tables.and_then(WithTables::step_to_admission),
         }
     }
 }
 
 impl<L: Launcher> Chosen<L> {
+    fn instance(&self) -> &Instance<L> {
+        match self {
+            Self::OwnState(machine, _) => machine.instance(),
+            Self::WithTables(machine) => machine.instance(),
+            Self::Neither => unreachable!("each handover ends with a state machine"),
+        }
+    }
+
+    fn with_tables(&self) -> Option<&WithTables<L>> {
+        if let Self::WithTables(machine) = self { Some(machine) } else { None }
+    }
+
     fn start_program(&mut self, owner: &Attachment) -> Result<(), MachineError> {
-        self.start(owner)?;
+        self.as_machine_mut().start(owner)?;
         match self {
             Self::OwnState(machine, _) if machine.instance().declaration().is_some() => {
                 let tables = open_tables(machine.instance(), owner)

@@ -43,7 +43,7 @@ pub use self::entries::note_trial;
 pub(crate) use self::entries::{Tables, Terms};
 pub(crate) use self::old_levels::batch::{Fault, has_time};
 pub use self::reads::queries::WARNINGS_QUERY;
-pub(crate) use self::reads::{Database, Reader, query_failed, unavailable};
+pub(crate) use self::reads::{Database, Reader, query_failed};
 pub(crate) use self::schema::editions::KNOWN as EDITION;
 pub use self::schema::editions::step_to_edition;
 pub use self::schema::migrations::CHECKED_VARIABLE;

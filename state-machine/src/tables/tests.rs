@@ -25,11 +25,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
-use protocol::internal::orders::{Cause, EntryWrites, Ran, Repetition, Setback};
 use protocol::level::{self, Level};
+use protocol::machine::Trace;
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
-use protocol::machine::calls::Trace;
 use protocol::machine::timers::Selection;
+use protocol::tables::execution::{Cause, EntryWrites, Ran, Repetition, Setback};
 use rusqlite::Connection;
 use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
@@ -74,7 +74,7 @@ impl Rules for Script {
             let answer: Value = serde_json::from_slice(&answer).unwrap();
             if let Some(error) = answer.get("error").filter(|_| !catches) {
                 let [kind, detail] = ["kind", "detail"].map(|name| error[name].as_str().unwrap());
-                return Ok(End::Refused(protocol::machine::tables::Refusal::new(kind, detail)));
+                return Ok(End::Refused(protocol::tables::Refusal::new(kind, detail)));
             }
             last = answer.get("rows").unwrap_or(&answer["value"]).clone();
         }

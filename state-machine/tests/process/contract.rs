@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use protocol::kv::command::{Command, MAX_VALUE_BYTES};
-use protocol::machine::entries::EntryBlob;
+use protocol::machine::entries::EntryBatch;
 use protocol::machine::{
     AccessError, ApplyError, AttachError, CommandResult, Query, QueryError, SnapshotError,
     SnapshotInfo,
@@ -71,7 +71,7 @@ async fn largest_batch_value_and_answer_are_accepted() {
 #[tokio::test]
 async fn malformed_input_closes_only_its_connection() {
     let (_data_dir, daemon, raft) = Daemon::fresh(&[]).await;
-    let malformed = EntryBlob::from_bytes(Bytes::from_static(b"nonsense"));
+    let malformed = EntryBatch::from_bytes(Bytes::from_static(b"nonsense"));
     let answer = raft.try_apply(1, malformed).await.unwrap();
     assert!(matches!(answer, Err(ApplyError::Malformed(_))), "{answer:?}");
 

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use protocol::machine::entries::EntryBlob;
+use protocol::machine::entries::EntryBatch;
 use protocol::machine::{AccessError, Applied, ApplyError, CommandResult, RestoreError};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
@@ -25,7 +25,7 @@ fn result(index: u64) -> CommandResult {
     if index % 2 == 1 { done(&index.div_ceil(2).to_string()) } else { done("") }
 }
 
-fn batch(first_index: u64) -> EntryBlob {
+fn batch(first_index: u64) -> EntryBatch {
     let lines: Vec<String> = (first_index..first_index + BATCH_ENTRIES).map(entry).collect();
     blob(&lines)
 }

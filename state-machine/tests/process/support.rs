@@ -9,7 +9,7 @@ use std::{fs, io, thread};
 
 use bytes::Bytes;
 use protocol::kv::command::decode_value;
-use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, EntryKind};
+use protocol::machine::entries::{EntryBatch, EntryBatchBuilder, EntryHeader, EntryKind};
 use protocol::machine::{
     self, Applied, Apply, ApplyError, Attach, BeginRestore, BeginSnapshot, CONTRACT_VERSION,
     CommandResult, FinishRestore, Info, Query, ReadSnapshot, RestoreError, SnapshotChunk,
@@ -172,7 +172,7 @@ impl Raft {
     pub(crate) async fn try_apply(
         &self,
         first_index: u64,
-        entries: EntryBlob,
+        entries: EntryBatch,
     ) -> Result<Result<Applied, ApplyError>, RpcError> {
         let request = Apply { boot: self.boot, first_index, entries };
         let mut context = context::current();
@@ -242,10 +242,10 @@ impl Raft {
 }
 
 /// A batch of commands from term 1.
-pub(crate) fn blob<C: AsRef<[u8]>>(commands: &[C]) -> EntryBlob {
+pub(crate) fn blob<C: AsRef<[u8]>>(commands: &[C]) -> EntryBatch {
     let header =
         EntryHeader { kind: EntryKind::Command, term: 1, time_ms: 0, session: 0, sequence: 0 };
-    let mut builder = EntryBlobBuilder::new();
+    let mut builder = EntryBatchBuilder::new();
     builder.name_level(protocol::level::KNOWN);
     for command in commands {
         builder.push(&header, command.as_ref());

@@ -9,9 +9,9 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use protocol::client::health;
 use protocol::client::operator::{Operator, Request};
 use protocol::compat::Fault;
-use protocol::internal::functions::Functions;
-use protocol::internal::lineage::{Commit, Lineage, Succession};
 use protocol::machine::versions::Version;
+use protocol::tables::functions::Functions;
+use protocol::tables::lineage::{Commit, Lineage, Succession};
 use raft_client::{Client, Options};
 use serde::de::DeserializeOwned;
 

@@ -122,7 +122,7 @@ impl FirstSwitch {
             // The cluster has switched, and the tables are about to get the new version.
             (State::Failed(failure), None)
                 if self.is_announced
-                    && failure.contains(protocol::internal::TABLES_GO_ON)
+                    && failure.contains(protocol::machine::failure::TABLES_GO_ON)
                     && nodes.iter().any(|it| it.program.running != it.program.cluster) =>
             {
                 return Ok(State::Starting(failure.clone()));

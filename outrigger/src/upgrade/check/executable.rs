@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use protocol::machine::entries::EntryBlobBuilder;
+use protocol::machine::entries::EntryBatchBuilder;
 use protocol::machine::{
-    self as contract, Apply, Attach, AttachError, BeginRestore, BeginSnapshot, CONTRACT_VERSION,
-    FinishRestore, Info, MAX_CHUNK_BYTES, Query, ReadSnapshot, Restoring,
-    StateMachineServiceClient, WriteRestore, agenda,
+    self as contract, Apply, Attach, AttachError, BeginRestore, BeginSnapshot, FinishRestore, Info,
+    MAX_CHUNK_BYTES, ReadSnapshot, Reads, Restoring, StateMachineServiceClient, WriteRestore,
+    agenda,
 };
 use protocol::settings::SUPERVISOR_VARIABLE;
 use protocol::wire::Endpoint;
@@ -117,6 +117,7 @@ impl Executable {
             let connecting = contract::connect(&socket, OWNER.cluster, OWNER.node, BOOT, LIMIT);
             match runtime.block_on(connecting) {
                 Ok(connection) => break connection.client,
+                Err(error) if error.is_of_other_release() => return Err(failed(error)),
                 Err(_) if process.has_ended() || since.elapsed() > LIMIT => {
                     return Err(process.failure(
                         "it accepts no connection. --executable is for a Rust program that calls \
@@ -138,9 +139,12 @@ impl Executable {
 
     async fn attach(&self) -> Result<Result<Info, AttachError>, RpcError> {
         let Attachment { cluster, node, boot } = OWNER;
-        self.client
-            .attach(in_time(), Attach { contract: CONTRACT_VERSION, cluster, node, boot })
-            .await
+        self.client.attach(in_time(), Attach::new(cluster, node, boot)).await
+    }
+
+    fn read(&self, query: &Bytes, time_ms: Option<u64>) -> Result<CommandResult, MachineError> {
+        let request = Reads { time_ms, ..Reads::one(BOOT, query.clone()) };
+        self.call(self.client.read(in_time(), request))?.pop().ok_or_else(|| failed("no answer"))
     }
 
     fn call<T, E: Display>(
@@ -153,7 +157,7 @@ impl Executable {
         })?;
         answer.map_err(|error| match self.runtime.block_on(self.attach()) {
             Ok(Ok(_works)) => failed(error),
-            Ok(Err(AttachError::NotRunning { reason, .. })) => failed(reason),
+            Ok(Err(AttachError::NotRunning(failure))) => failed(failure.reason),
             Ok(Err(_)) | Err(_) => self.process.failure(error),
         })
     }
@@ -167,7 +171,7 @@ impl Machine for Executable {
     fn start(&mut self, _owner: &Attachment) -> Result<(), MachineError> {
         let info = self.call(self.attach())?;
         self.applied = LogId { term: info.applied_term, index: info.applied_index };
-        self.has_agenda = agenda::is_announced(&info.version);
+        self.has_agenda = info.can.has_agenda;
         Ok(())
     }
 
@@ -187,7 +191,7 @@ impl Machine for Executable {
     fn apply(&mut self, entries: &[Entry]) -> Result<Vec<CommandResult>, MachineError> {
         let (mut entries, mut results) = (entries.iter().peekable(), Vec::new());
         while entries.peek().is_some() {
-            let (mut batch, first_index) = (EntryBlobBuilder::new(), self.applied.index + 1);
+            let (mut batch, first_index) = (EntryBatchBuilder::new(), self.applied.index + 1);
             while let Some(entry) = entries.next_if(|_| batch.len_bytes() < BATCH_BYTES) {
                 let entry = entry.for_machine(self.has_agenda);
                 batch.push(&entry.header, &entry.command);
@@ -200,23 +204,16 @@ impl Machine for Executable {
     }
 
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
-        let request = Query { boot: BOOT, min_applied_index: 0, query: query.clone() };
-        self.call(self.client.query(in_time(), request))
+        self.read(query, None)
     }
 
     fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
-        let mut request = Query { boot: BOOT, min_applied_index: 0, query: query.clone() };
-        if self.has_agenda {
-            request = agenda::Call::QueryAt(request, time_ms).into_query();
-        }
-        self.call(self.client.query(in_time(), request))
+        self.read(query, self.has_agenda.then_some(time_ms))
     }
 
     fn agenda(&self) -> Option<agenda::Agenda> {
-        let request =
-            self.has_agenda.then(|| agenda::Call::Review(BOOT, agenda::Review::default()))?;
-        let report = self.call(self.client.query(in_time(), request.into_query())).ok()?;
-        Some(agenda::Report::of(&report)?.agenda)
+        let review = self.has_agenda.then(agenda::Review::default)?;
+        Some(self.call(self.client.review(in_time(), BOOT, review)).ok()?.agenda)
     }
 
     /// The contract has no call for it, but each snapshot begins with a sync.
@@ -250,8 +247,12 @@ impl Machine for Executable {
     }
 
     fn finish_restore(&mut self, applied: LogId) -> Result<(), RestoreFailure> {
-        let begin =
-            BeginRestore { boot: BOOT, applied_term: applied.term, applied_index: applied.index };
+        let begin = BeginRestore {
+            boot: BOOT,
+            applied_term: applied.term,
+            applied_index: applied.index,
+            level: None,
+        };
         let Restoring { restore, mut offset } =
             self.call(self.client.begin_restore(in_time(), begin))?;
         for bytes in self.restoring.chunks(MAX_CHUNK_BYTES).map(Bytes::copy_from_slice) {

@@ -23,7 +23,7 @@ use clap::Args;
 use protocol::client::MAX_COMMAND_BYTES;
 use protocol::compat::UnsupportedType;
 use protocol::text_file;
-use state_machine::machine::Machine as _;
+use state_machine::machine::hosted::Hosted;
 
 use crate::os::output::{print_line, succeed_with};
 use crate::os::shell::invoked_as;
@@ -87,7 +87,7 @@ pub(crate) fn run(check: &Check) -> Result<ExitCode> {
     programs.check().map_err(|error| anyhow!("{error}"))?;
     let subject = Subject::new(programs, queries.unwrap_or_else(|| vec![Bytes::new()]))?;
     let first = subject.new_copy(Trial::OneByOne)?;
-    if first.machine.has_tables() {
+    if first.machine.tables().is_some() {
         return tables::run(check, &subject, first.machine, &commands);
     }
     let expected = first.answer(&commands, Trial::OneByOne);

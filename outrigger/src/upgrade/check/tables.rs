@@ -9,16 +9,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
-use protocol::internal::orders::{Batch, Run};
 use protocol::level::KNOWN;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::Entry;
-use protocol::machine::tables::Refusal;
 use protocol::machine::timers::Selection;
+use protocol::tables::Refusal;
+use protocol::tables::execution::{Run, RunRequest};
 use state_machine::WARNINGS_QUERY;
-use state_machine::machine::Machine as _;
-use state_machine::machine::any::AnyMachine;
-use state_machine::machine::runs_once::RunsOnce;
+use state_machine::machine::hosted::{AnyMachine, Hosted};
+use state_machine::machine::tables::TablesMachine;
 use state_machine::tables::describe_writes;
 
 use super::trial::{Subject, Trial, log_of, shown};
@@ -119,14 +118,14 @@ fn failure(request: &str, error: &anyhow::Error) -> anyhow::Error {
     anyhow!("your program fails at {request}. It must answer or refuse every request.\n{error}")
 }
 
-fn tables_of(machine: &mut AnyMachine) -> Result<&mut dyn RunsOnce> {
+fn tables_of(machine: &mut AnyMachine) -> Result<&mut dyn TablesMachine> {
     machine.follow_level(KNOWN);
-    machine.runs_once().context("your program has tables at one start, and none at the next")
+    machine.tables_mut().context("your program has tables at one start, and none at the next")
 }
 
 /// Runs and commits the next entry. Fails if its command or one of its timers does.
 fn run_entry(leader: &mut AnyMachine, entry: &Entry) -> Result<Run> {
-    let ran = tables_of(leader)?.run(std::slice::from_ref(entry), &Batch::default())?;
+    let ran = tables_of(leader)?.run(std::slice::from_ref(entry), &RunRequest::default())?;
     let run = ran.into_run().map_err(|setback| anyhow!(setback.reason))?;
     if let Some(error) = run.failure() {
         bail!(shown(error.as_bytes()));

@@ -14,9 +14,9 @@ use protocol::machine::entries::{Entry, EntryHeader, EntryKind};
 use protocol::machine::{CommandResult, LogId};
 use serde_json::Value;
 use state_machine::Program;
-use state_machine::machine::any::AnyMachine;
 use state_machine::machine::attachment::Attachment;
-use state_machine::machine::{Event, Machine, MachineError, RestoreFailure};
+use state_machine::machine::hosted::{AnyMachine, Hosted};
+use state_machine::machine::{Event, MachineError, RestoreFailure};
 use state_machine::programs::subprocess::CommandLine;
 use state_machine::register::Register;
 use tempfile::TempDir;
@@ -208,9 +208,9 @@ impl Subject {
             command.extend(self.programs.program.iter().map(OsString::from));
             let launcher = CommandLine { command, lock: directory.join("program.lock") };
             let program = Program::new(launcher, directory, ANSWER_LIMIT)?;
-            AnyMachine::new(program.with_tables(reverses_rows))
+            program.hosted(reverses_rows)
         };
-        machine.start(&OWNER)?;
+        machine.start_for(&OWNER, false)?;
         Ok(machine)
     }
 }

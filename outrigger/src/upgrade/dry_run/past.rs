@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
-use protocol::internal::edits::Edit;
-use protocol::internal::orders::{EntryWrites, Repetition, Run};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
-use protocol::machine::tables::{Invocation, Refusal};
+use protocol::tables::edits::Edit;
+use protocol::tables::execution::{EntryWrites, Repetition, Run};
+use protocol::tables::{Invocation, Refusal};
 use raft::consensus::{Index, LogId, Term};
 use state_machine::tables::Logged;
 
@@ -261,7 +261,7 @@ impl Past<'_> {
             }
         }
 
-        let level = self.place(last_index).map_or(0, |at| self.history.levels[at].into());
+        let level = self.place(last_index).map_or(0, |at| self.history.levels[at]);
         Repetition { first_index, last_index, last_term: self.term_at(last_index), level, writes }
     }
 

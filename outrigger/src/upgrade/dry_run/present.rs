@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use protocol::machine::agenda::Event;
 use protocol::machine::entries::Entry;
-use protocol::machine::inspection::Unfit;
-use protocol::machine::tables::Invocation;
+use protocol::tables::Invocation;
+use protocol::tables::inspection::Unfit;
 use state_machine::tables::Logged;
 
 use crate::os::output::print;

@@ -3,15 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use protocol::internal::brakes::Brakes as Known;
-use protocol::internal::edits::Edit;
 use protocol::machine::agenda::{Position, Review};
 use protocol::machine::versions::Version;
+use protocol::tables::brakes::Brakes as Known;
+use protocol::tables::edits::Edit;
 use raft::command::{Command, Kind};
-use raft::pipeline::digest_entries::ExtraEvent;
+use raft::pipeline::digest_entries::EntriesEvent;
 use rand::RngExt;
-use state_machine::machine::Machine as _;
-use tokio::sync::oneshot;
 
 use super::super::World;
 use super::super::invariants::{Subject, check_effect};
@@ -57,13 +55,10 @@ impl World {
     pub(super) fn exercise_brakes(&mut self) {
         self.rest_after_rollback();
         let Some(slot) = self.leader() else { return };
-        let Some(raft) = &mut self.slots[slot].raft else { return };
         if self.invariants.committed.results.resolved.is_none() {
             return;
         }
-        let (reply, mut answer) = oneshot::channel();
-        raft.entries.handle_extra(ExtraEvent::Brakes(reply));
-        let (known, present) = answer.try_recv().expect("the stage answers at once");
+        let Some((known, present)) = self.ask_stage(slot, EntriesEvent::Brakes) else { return };
         self.acknowledge_pauses(&known);
         self.pause_and_resume(slot);
         if let Some((bad, target)) = present.zip(known.earlier.last().copied()) {

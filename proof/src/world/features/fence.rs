@@ -5,10 +5,10 @@
 
 use std::ops::Range;
 
-use protocol::internal::lineage::{Change, Succession};
 use protocol::machine::agenda::Review;
+use protocol::tables::lineage::{Change, Succession};
 use raft::consensus::Term;
-use raft::pipeline::digest_entries::{ExtraEvent, Signed};
+use raft::pipeline::digest_entries::{EntriesEvent, TaggedWrite};
 use rand::RngExt;
 
 use super::super::World;
@@ -55,13 +55,13 @@ impl World {
         let fence = &mut self.features.fence;
         let Some(raft) = &mut self.slots[slot].raft else { return };
         if looks {
-            raft.entries.handle_extra(ExtraEvent::Looked(fence.note.clone().map(Box::new)));
+            raft.inbox.push(EntriesEvent::Looked(fence.note.clone().map(Box::new)));
             fence.note.take_if(|note| fence.overruled.contains(&note.id));
         }
         if let Some(standing) = fence.standing.as_ref().filter(|_| overrules) {
             let change = Change::Overrule { note: standing.note.clone(), user: "admin".to_owned() };
-            raft.entries
-                .handle_extra(ExtraEvent::Signed(Signed::lineage(change, self.plan.timeout_ticks)));
+            raft.inbox
+                .push(EntriesEvent::Write(TaggedWrite::lineage(change, self.plan.timeout_ticks)));
         }
     }
 

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use protocol::internal::edits::{Edit, Part, Plan, Step};
 use protocol::machine::CommandResult;
+use protocol::tables::edits::{Edit, Part, Plan, Step};
 use raft::command::{Command, Kind};
 use raft::consensus::Index;
 

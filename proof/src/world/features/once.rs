@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 
 use bytes::Buf as _;
 use protocol::client::Outcome;
-use protocol::internal::orders::{Answer, Order, Ran};
-use protocol::machine::CommandResult;
 use protocol::machine::agenda::Review;
-use protocol::machine::entries::EntryBlob;
+use protocol::machine::{CommandResult, TablesError};
+use protocol::tables::execution::{Ran, Repetition, RunRequest};
 use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, Term};
+use raft::pipeline::digest_commits::MachineEvent;
 use rand::RngExt;
-use state_machine::machine::{Machine as _, MachineError};
-use state_machine::server::host::orders::obey;
+use state_machine::machine::MachineError;
 
 use super::super::World;
 use super::super::event::LinkEvent;
@@ -94,51 +93,66 @@ impl World {
         }
     }
 
-    /// Carries out an order in the state machine process.
-    pub fn obey_order(
+    /// Lets the program in the state machine process run entries.
+    pub fn run_entries(
         &mut self,
         slot: usize,
         ticket: Ticket,
         boot: u64,
-        mut order: Order,
+        request: &RunRequest,
     ) -> Result<(), MachineError> {
-        let mut early_in = None;
-        match &mut order {
-            Order::Run(batch) => {
-                let entries = EntryBlob::from_bytes(batch.entries.clone());
-                early_in = self.check_run(slot, Index(batch.first_index), &entries);
-            }
-            Order::Repeat(repetition) => {
-                if let Some(last) = repetition.writes.last_mut().filter(|_| self.may_spoil(slot)) {
-                    last.writes = "no writes".into();
-                }
-            }
-            Order::Level(_) | Order::Purge(_) | Order::InterruptEffects(_) => {}
-            Order::GoBack(_) | Order::KeepTables(_) => {
-                panic!("no migration fails, and each program starts")
-            }
-        }
+        let early_in = self.check_run(slot, Index(request.first_index), &request.entries);
         let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
-        let answer = obey(&mut machine.host, (boot, &order), |it| Some(it));
-        let (place, is_running) = (machine.place(), machine.host.machine().is_running());
+        let answer = machine.host.run(boot, request);
         let calls = self.slots[slot].script.as_ref().map(super::Script::take_calls);
         let answer = answer?;
-        if let Ok(Some(Answer::Ran(ran))) = &answer
-            && self.plan.has(Feature::Brakes)
-        {
-            self.invariants.committed.brakes.note_calls(&ran.runs, &calls.unwrap_or_default());
-        }
-        let event = match answer {
-            Ok(Some(answer)) => {
-                match &answer {
-                    Answer::Ran(ran) if ran.setback.is_some() => self.coverage.count(SETBACKS),
-                    Answer::Ran(ran) if let Some(term) = early_in => self.note_early(term, ran),
-                    Answer::Ran(_) | Answer::NotPurged(_) => {}
-                    Answer::Repeated(_) => self.check_state(slot, place),
-                }
-                LinkEvent::Answer(ticket.1, answer)
+
+        if let Ok(ran) = &answer {
+            if self.plan.has(Feature::Brakes) {
+                self.invariants.committed.brakes.note_calls(&ran.runs, &calls.unwrap_or_default());
             }
-            Ok(None) => return Ok(()),
+            if ran.setback.is_some() {
+                self.coverage.count(SETBACKS);
+            } else if let Some(term) = early_in {
+                self.note_early(term, ran);
+            }
+        }
+        self.answer_execution(slot, ticket, answer.map(MachineEvent::Ran))
+    }
+
+    /// Lets the tables in the state machine process repeat writes.
+    pub fn repeat_writes(
+        &mut self,
+        slot: usize,
+        ticket: Ticket,
+        boot: u64,
+        mut repetition: Repetition,
+    ) -> Result<(), MachineError> {
+        if let Some(last) = repetition.writes.last_mut().filter(|_| self.may_spoil(slot)) {
+            last.writes = "no writes".into();
+        }
+        let Some(machine) = &mut self.slots[slot].machine else { return Ok(()) };
+        let answer = machine.host.repeat(boot, &repetition);
+        let place = machine.place();
+        drop(self.slots[slot].script.as_ref().map(super::Script::take_calls));
+        let answer = answer?;
+
+        if answer.is_ok() {
+            self.check_state(slot, place);
+        }
+        self.answer_execution(slot, ticket, answer.map(MachineEvent::Repeated))
+    }
+
+    fn answer_execution(
+        &mut self,
+        slot: usize,
+        ticket: Ticket,
+        answer: Result<MachineEvent, TablesError>,
+    ) -> Result<(), MachineError> {
+        let process = self.slots[slot].machine.as_ref();
+        let is_running = process.is_some_and(|it| it.host.machine().is_running());
+        let event = match answer {
+            Ok(event) => LinkEvent::Executed(ticket.1, event),
             Err(refused) => LinkEvent::Down(ticket.1, refused.to_string()),
         };
         self.reply_from_machine(slot, ticket, event);

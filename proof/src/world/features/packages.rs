@@ -6,10 +6,9 @@
 
 use protocol::level::FLOOR;
 use raft::consensus::MachineState;
-use raft::pipeline::digest_entries::ExtraEvent;
+use raft::pipeline::digest_entries::EntriesEvent;
 use rand::RngExt;
 use rand::seq::SliceRandom;
-use tokio::sync::oneshot;
 
 use super::super::World;
 use super::super::machine::Script;
@@ -132,9 +131,7 @@ impl World {
     fn recompute(&mut self) {
         let Some(slot) = self.leader() else { return };
         self.permit_recompute(slot);
-        if let Some(raft) = &mut self.slots[slot].raft {
-            raft.entries.handle_extra(ExtraEvent::Recompute(oneshot::channel().0));
-        }
+        self.ask_stage(slot, EntriesEvent::Recompute);
     }
 
     /// Checks a node that stops its copy because of a result.

@@ -17,8 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use protocol::client::Outcome as Said;
-use protocol::internal::lineage::Change;
 use protocol::machine::{Applied, CommandResult};
+use protocol::tables::lineage::Change;
 use raft::command::HEADER_BYTES;
 use raft::consensus::{Index, Term};
 use serde::Deserialize;

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use protocol::internal::brakes::{PAUSED, subject};
-use protocol::internal::edits::Edit;
-use protocol::internal::orders::Run;
 use protocol::machine::CommandResult;
 use protocol::machine::versions::Version;
+use protocol::tables::brakes::subject;
+use protocol::tables::edits::Edit;
+use protocol::tables::execution::Run;
+use protocol::tables::rejection::Rejection;
 use raft::command::Command;
 use raft::consensus::{Index, LogId, Term};
 
@@ -101,7 +102,7 @@ impl Brakes {
                 "version {version} runs entry {entry} after the switch to {newest:?}"
             );
         }
-        if matches!(run.result(), CommandResult::Refused(why) if why.starts_with(PAUSED.as_bytes()))
+        if matches!(run.result(), CommandResult::Refused(why) if matches!(Rejection::decode(&why), Some(Rejection::Paused(_))))
         {
             assert!(
                 self.pauses.contains_key(&Some("kv".to_owned())) || self.resumed_at.0 > run.index,

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 
 use bytes::Bytes;
-use protocol::internal::edits::Edit;
 use protocol::machine::agenda::Event;
 use protocol::machine::versions::Version;
+use protocol::tables::edits::Edit;
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, LogId, Membership, Payload, RoleName, Term};
 use raft::pipeline::digest_entries::EntriesActions;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use protocol::machine::entries::{EntryBlob, EntryKind};
+use protocol::machine::entries::{EntryBatch, EntryKind};
 use protocol::machine::versions::Version;
 use raft::consensus::{Index, LogId, Term};
 
@@ -42,7 +42,7 @@ pub(super) fn check_run(
     (committed, logs): (&Committed, &Logs),
     slot: usize,
     first: Index,
-    entries: &EntryBlob,
+    entries: &EntryBatch,
 ) -> Option<Term> {
     if let [entry] = &entries.decode().expect("raft sent an invalid batch")[..]
         && let id = LogId::new(Term(entry.header.term), first)
@@ -62,7 +62,7 @@ pub(super) fn check_run(
     None
 }
 
-pub(super) fn check_fed(committed: &Committed, slot: usize, first: Index, entries: &EntryBlob) {
+pub(super) fn check_fed(committed: &Committed, slot: usize, first: Index, entries: &EntryBatch) {
     let entries = entries.decode().expect("raft sent an invalid batch");
     for (index, entry) in (first.0..).map(Index).zip(&entries) {
         let known = committed.get(index).expect("the entry is not committed");

@@ -26,7 +26,7 @@ mod results_count;
 
 use std::sync::Arc;
 
-use protocol::machine::entries::EntryBlob;
+use protocol::machine::entries::EntryBatch;
 use raft::consensus::{
     Envelope, Event as CoreEvent, Index, LogId, Membership, Raft, Restored, SnapshotMeta, Term,
 };
@@ -125,12 +125,12 @@ impl World {
     }
 
     /// Checks a batch that a state machine receives.
-    pub fn check_fed(&self, slot: usize, first: Index, entries: &EntryBlob) {
+    pub fn check_fed(&self, slot: usize, first: Index, entries: &EntryBatch) {
         machines_agree::check_fed(&self.invariants.committed, slot, first, entries);
     }
 
     /// Checks a batch that a leader's program runs. Returns the term of its command, if that runs before its commit.
-    pub fn check_run(&self, slot: usize, first: Index, entries: &EntryBlob) -> Option<Term> {
+    pub fn check_run(&self, slot: usize, first: Index, entries: &EntryBatch) -> Option<Term> {
         let (committed, logs) = (&self.invariants.committed, &self.invariants.logs);
         machines_agree::check_run((committed, logs), slot, first, entries)
     }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use protocol::internal::orders::Run;
 use protocol::machine::CommandResult;
+use protocol::tables::execution::Run;
 use raft::command::{Command, HEADER_BYTES, Joiner, Kind, ResultPart};
 use raft::consensus::Index;
 

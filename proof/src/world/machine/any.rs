@@ -6,17 +6,15 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::internal::orders::{Batch, Ran, Repeated, Repetition, Run};
-use protocol::internal::queues::Pace;
-use protocol::machine::CommandResult;
-use protocol::machine::calls::Trace;
 use protocol::machine::entries::Entry;
-use protocol::machine::failure::SWITCHING;
-use protocol::machine::surroundings::Surroundings;
+use protocol::machine::failure::{Failure, SWITCHING};
 use protocol::machine::versions::Version;
-use state_machine::machine::any::AnyMachine as Boxed;
+use protocol::machine::{CommandResult, ProgramInfo, Trace};
+use protocol::tables::execution::{Ran, Repeated, Repetition, Run, RunRequest};
+use protocol::tables::queues::Pace;
 use state_machine::machine::attachment::Attachment;
-use state_machine::machine::runs_once::RunsOnce;
+use state_machine::machine::hosted::{AnyMachine as Boxed, Hosted};
+use state_machine::machine::tables::{QueryOutcome, TablesMachine, TablesQuery};
 use state_machine::machine::{
     Agenda, Attempt, Comparable, Effect, Listed, LogId, Machine, MachineError, Position,
     RestoreFailure,
@@ -26,17 +24,49 @@ use tokio::sync::watch;
 use super::{MachineDisk, Script, SharedState, Shelf, new_program, tables};
 
 /// Passes all calls on. A program also has what is needed to start another version of it.
-/// The last field is its version, which names the level of a store.
-pub struct AnyMachine(pub Boxed, pub Option<(Script, MachineDisk, SharedState)>, pub &'static str);
+pub struct AnyMachine(pub Boxed, pub Option<(Script, MachineDisk, SharedState)>);
+
+/// Shows the host the tables of an [`AnyMachine`], and what is known about its program.
+pub struct HostedMachine(pub AnyMachine);
+
+impl Hosted for HostedMachine {
+    fn as_machine(&self) -> &dyn Machine {
+        &self.0
+    }
+
+    fn as_machine_mut(&mut self) -> &mut dyn Machine {
+        &mut self.0
+    }
+
+    fn tables(&self) -> Option<&dyn TablesMachine> {
+        self.0.has_tables().then_some(&self.0)
+    }
+
+    fn tables_mut(&mut self) -> Option<&mut dyn TablesMachine> {
+        self.0.has_tables().then_some(&mut self.0)
+    }
+
+    fn failure(&self, reason: String) -> Failure {
+        self.0.0.failure(reason)
+    }
+
+    fn program_info(&self) -> ProgramInfo {
+        self.0.0.program_info()
+    }
+}
 
 impl AnyMachine {
+    fn has_tables(&self) -> bool {
+        self.0.tables().is_some()
+    }
+
     fn shelf<T>(&self, with: impl FnOnce(&mut Shelf) -> T) -> Option<T> {
         self.1.as_ref()?.0.shelf(with)
     }
 
     /// The disk, if it has tables. SQLite writes past it, so its faults are asked for here.
     fn disk_of_tables(&self) -> Option<&MachineDisk> {
-        self.1.as_ref().map(|(_, disk, _)| disk).filter(|_| self.0.has_tables())
+        self.1.as_ref().map(|(_, disk, _)| disk).filter(|_| self.has_tables())
     }
 
     fn note_durable(&self) {
@@ -57,12 +87,12 @@ impl AnyMachine {
     }
 }
 
-impl RunsOnce for AnyMachine {
-    fn run(&mut self, entries: &[Entry], batch: &Batch) -> Result<Ran, MachineError> {
+impl TablesMachine for AnyMachine {
+    fn run(&mut self, entries: &[Entry], request: &RunRequest) -> Result<Ran, MachineError> {
         let (script, disk, _) = self.1.as_ref().expect("it is a program");
         disk.use_space()?;
-        let tables = self.0.runs_once().expect("it has tables");
-        let mut ran = script.with_luck(|| tables.run(&tables::invocations(entries), batch))?;
+        let tables = self.0.tables_mut().expect("it has tables");
+        let mut ran = script.with_luck(|| tables.run(&tables::invocations(entries), request))?;
         for run in &mut ran.runs {
             *run = Run::new(run.index, tables::unwrapped(run.result()), run.writes.clone());
         }
@@ -71,11 +101,16 @@ impl RunsOnce for AnyMachine {
 
     fn repeat(&mut self, repetition: &Repetition) -> Result<Repeated, MachineError> {
         self.disk_of_tables().map_or(Ok(()), MachineDisk::use_space)?;
-        self.0.runs_once().expect("it has tables").repeat(repetition)
+        self.0.tables_mut().expect("it has tables").repeat(repetition)
+    }
+
+    fn answer(&self, query: &TablesQuery) -> Result<QueryOutcome, MachineError> {
+        let query = TablesQuery::new(tables::invocation(&query.bytes), query.time_ms);
+        Ok(self.0.tables().expect("it has tables").answer(&query)?.map(tables::unwrapped))
     }
 
     fn purge(&mut self) -> Result<std::io::Result<()>, MachineError> {
-        self.0.runs_once().expect("it has tables").purge()
+        self.0.tables_mut().expect("it has tables").purge()
     }
 
     fn is_purged(&self) -> bool {
@@ -84,7 +119,7 @@ impl RunsOnce for AnyMachine {
 
     fn go_back(&mut self, _: Version, _: &str) {}
 
-    // Only the server asks for these. Without them, `raft` finds the same at its ticks.
+    // The program has no effects with limits. And without news of an attempt, `raft` finds the same at its ticks.
 
     fn paces(&self) -> BTreeMap<String, Pace> {
         BTreeMap::new()
@@ -112,16 +147,8 @@ impl Machine for AnyMachine {
         self.0.name()
     }
 
-    fn version(&self) -> &'static str {
-        self.2
-    }
-
     fn program_version(&self) -> Option<Version> {
         self.shelf(|shelf| shelf.running)?
-    }
-
-    fn surroundings(&self) -> Surroundings {
-        self.0.surroundings()
     }
 
     fn take_traces(&self) -> Vec<Trace> {
@@ -132,17 +159,13 @@ impl Machine for AnyMachine {
         self.0.is_durable()
     }
 
-    fn has_tables(&self) -> bool {
-        self.0.has_tables()
-    }
-
     fn is_running(&self) -> bool {
-        !self.0.has_tables() || self.0.is_running()
+        !self.has_tables() || self.0.is_running()
     }
 
     fn start(&mut self, owner: &Attachment) -> Result<(), MachineError> {
         self.stop_if_outdated()?;
-        self.0.start(owner)?;
+        self.0.start_for(owner, false)?;
         self.note_durable();
         self.shelf(|shelf| shelf.failed_starts = 0);
         Ok(())
@@ -181,11 +204,11 @@ impl Machine for AnyMachine {
     }
 
     fn query(&self, query: &Bytes) -> Result<CommandResult, MachineError> {
-        if self.0.has_tables() { self.query_at(query, 0) } else { self.0.query(query) }
+        if self.has_tables() { self.query_at(query, 0) } else { self.0.query(query) }
     }
 
     fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
-        if self.0.has_tables() {
+        if self.has_tables() {
             return self.0.query_at(&tables::invocation(query), time_ms).map(tables::unwrapped);
         }
         self.0.query_at(query, time_ms)

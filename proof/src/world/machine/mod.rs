@@ -16,12 +16,12 @@ use bytes::Bytes;
 use protocol::kv::command::{Command, decode_value};
 use protocol::machine::CommandResult;
 use state_machine::kv::Kv;
-use state_machine::machine::any::AnyMachine as Boxed;
 use state_machine::machine::attachment::Attachment;
-use state_machine::machine::{Comparable, Machine, MachineError};
+use state_machine::machine::hosted::AnyMachine as Boxed;
+use state_machine::machine::{Comparable, MachineError};
 use state_machine::server::host::{Host, PinnedSnapshot};
 
-use self::any::AnyMachine;
+use self::any::{AnyMachine, HostedMachine};
 pub use self::disk::{MachineDisk, MachineFault};
 pub use self::engine::{MachineState, Past, SharedState, WorldEngine};
 pub use self::performer::{Attempts, Begun, EFFECT_FAULTS, LOST_ATTEMPTS};
@@ -34,7 +34,7 @@ pub use self::tables::is_bad_luck;
 pub type Ticket = (u64, u64);
 
 pub struct MachineProcess {
-    pub host: Host<AnyMachine, Ticket>,
+    pub host: Host<HostedMachine, Ticket>,
     /// The snapshot that is being read.
     pub pinned: Option<Arc<PinnedSnapshot>>,
     view: SharedState,
@@ -53,8 +53,7 @@ impl MachineProcess {
             Some(script) => new_program(script, disk, &view)?,
             None => Boxed::new(Kv::new(WorldEngine::open(disk.clone(), view.clone())?)),
         };
-        let version = machine.version();
-        let host = Host::new(AnyMachine(machine, setting, version), Box::new(disk.clone()))?;
+        let host = Host::new(HostedMachine(AnyMachine(machine, setting)), Box::new(disk.clone()))?;
         Ok(Self { host, pinned: None, view, disk: disk.clone() })
     }
 
@@ -74,14 +73,14 @@ impl MachineProcess {
 
     /// Returns whether each timer in its tables has fired exactly once.
     pub fn has_fired_all(&self) -> bool {
-        let answer = self.host.machine().0.query(&tables::wrong_timers());
+        let answer = self.host.hosted().0.0.query(&tables::wrong_timers());
         matches!(answer, Ok(CommandResult::Done(rows)) if rows.starts_with(br#"{"rows":[[0]]"#))
     }
 
     /// Returns how many workflows are wrong or have not ended, how many are done, and how many cancelled.
     pub fn workflow_counts(&self) -> Option<[u64; 3]> {
         let Ok(CommandResult::Done(json)) =
-            self.host.machine().0.query(&workflow::workflow_counts())
+            self.host.hosted().0.0.query(&workflow::workflow_counts())
         else {
             return None;
         };
@@ -93,7 +92,7 @@ impl MachineProcess {
 
     /// Returns each entry that has left its luck in the tables, and that luck.
     pub fn lucks(&self) -> Vec<(u64, u64)> {
-        let Ok(CommandResult::Done(json)) = self.host.machine().0.query(&tables::lucks()) else {
+        let Ok(CommandResult::Done(json)) = self.host.hosted().0.0.query(&tables::lucks()) else {
             panic!("the tables do not answer");
         };
         let mut answer: serde_json::Value = serde_json::from_slice(&json).expect("it is JSON");

@@ -12,8 +12,8 @@ use rand::RngExt;
 use serde_json::{Value, json};
 use state_machine::Program;
 use state_machine::machine::MachineError;
-use state_machine::machine::any::AnyMachine as Boxed;
 use state_machine::machine::attachment::Attachment;
+use state_machine::machine::hosted::AnyMachine as Boxed;
 use state_machine::programs::subprocess::{
     Answer, Conversation, Launcher, Message, Performer, ProgramError,
 };
@@ -279,14 +279,8 @@ pub fn new_program(
     let (path, tables) = (directory.path().to_owned(), disk.tables());
     let (script, disk, view) = (script.clone(), disk.clone(), view.clone());
     let launcher = ScriptedLauncher { script: script.clone(), disk, view, _directory: directory };
-    Ok(match tables {
-        Some(path) => Boxed::new(
-            Program::new(launcher, &path, LIMIT_OF_TABLES)?
-                .with_performer(script)
-                .with_tables(false),
-        ),
-        None => Boxed::new(Program::new(launcher, &path, ANSWER_LIMIT)?.with_performer(script)),
-    })
+    let (path, limit) = tables.map_or((path, ANSWER_LIMIT), |path| (path, LIMIT_OF_TABLES));
+    Ok(Program::new(launcher, &path, limit)?.with_performer(script).hosted(false))
 }
 
 impl Launcher for ScriptedLauncher {

@@ -3,7 +3,7 @@
 //! It counts each of its commands in its row of `flows`. After any refusal, it calls the last one as its compensation.
 
 use bytes::Bytes;
-use protocol::machine::tables::SQL_QUERY;
+use protocol::tables::SQL_QUERY;
 use serde_json::{Value, json};
 
 pub(super) const TABLE: &str = "CREATE TABLE flows (entry INTEGER PRIMARY KEY, reserved INTEGER DEFAULT 0, finished INTEGER DEFAULT 0)";

@@ -1,7 +1,7 @@
 //! Faults of state machines: disk errors, broken links, interrupted restores, and attach requests
 //! of other clusters or nodes.
 
-use protocol::machine::{Attach, CONTRACT_VERSION};
+use protocol::machine::Attach;
 use rand::RngExt;
 
 use super::super::World;
@@ -68,7 +68,7 @@ impl World {
         let rng = &mut self.nemesis.rng;
         let boot = (ours.boot + 2).saturating_sub(rng.random_range(0..=3));
         let mut attach = Attach {
-            contract: CONTRACT_VERSION,
+            keeps_tables: false,
             cluster: if rng.random_bool(0.7) { rng.random() } else { ours.cluster },
             node: if rng.random_bool(0.7) { ours.node } else { self.slots[other].node.0 },
             boot,

@@ -6,9 +6,8 @@ use std::time::Instant;
 use bytes::Bytes;
 use protocol::client::operation::OperationError;
 use protocol::client::{Outcome, SubmitError};
-use protocol::internal::brakes::PAUSED;
-use protocol::internal::edits::Edited;
-use protocol::machine::tables::Refusal;
+use protocol::tables::edits::Edited;
+use protocol::tables::rejection::Rejection;
 
 use super::ClientServer;
 use super::requests::without_session;
@@ -57,25 +56,27 @@ pub(crate) async fn write_edit(server: &ClientServer, due: Instant, edit: Bytes)
         .await
     {
         Ok(applied) => applied,
-        Err(StageError::Final(SubmitError::Refused { reason })) => return Edited::Refused(reason),
+        Err(StageError::Final(
+            SubmitError::Refused { reason } | SubmitError::Declined { reason, .. },
+        )) => return Edited::Refused(reason),
         Err(StageError::Final(error)) => return Edited::Undecided(error.to_string()),
         Err(StageError::NotLeader { leader }) => {
             return Edited::Undecided(server.not_leader(leader).to_string());
         }
         Err(StageError::NotReady) => return Edited::Undecided(OperationError::Busy.to_string()),
     };
+    let not_known = || Edited::Undecided(format!("the result of entry {index} is not known"));
     match (outcome, server.core_status().await) {
         (Outcome::Done(result), Some(status))
             if let Ok(result) = serde_json::from_slice(&result) =>
         {
             Edited::Done { result, entry: index.0, committed: status.commit_index.0 }
         }
-        (Outcome::Refused(reason), _) if let Some(it) = Refusal::parse(&reason) => {
-            Edited::Refused(it.detail)
-        }
-        (Outcome::Refused(reason), _) if reason.starts_with(PAUSED.as_bytes()) => {
-            Edited::Refused(String::from_utf8_lossy(&reason).into_owned())
-        }
-        _ => Edited::Undecided(format!("the result of entry {index} is not known")),
+        (Outcome::Refused(stored), _) => match Rejection::decode(&stored) {
+            Some(Rejection::Refused(refusal)) => Edited::Refused(refusal.detail),
+            Some(paused @ Rejection::Paused(_)) => Edited::Refused(paused.to_string()),
+            Some(Rejection::Failed(_) | Rejection::NoRoom(_)) | None => not_known(),
+        },
+        _ => not_known(),
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use protocol::client::{Outcome, QueryError, Submit, SubmitError, WatchError};
+use protocol::client::{DeclineCode, Outcome, QueryError, Submit, SubmitError, WatchError};
 use protocol::etcd::messages::{LeaseGrantRequest, LeaseTimeToLiveRequest};
 use protocol::etcd::{Call, KeyRange};
 use protocol::machine::KV_TYPE;
@@ -26,7 +26,7 @@ impl From<Barred> for SubmitError {
         if barred == Barred::Unconfirmed {
             Self::NotLeader { hint: None }
         } else {
-            Self::Refused { reason: barred.to_string() }
+            Self::Declined { code: DeclineCode::NotAllowed, reason: barred.to_string() }
         }
     }
 }
@@ -36,14 +36,19 @@ impl From<Barred> for QueryError {
         if barred == Barred::Unconfirmed {
             Self::NotLeader { hint: None }
         } else {
-            Self::Refused { reason: barred.to_string() }
+            Self::NotAllowed { reason: barred.to_string() }
         }
     }
 }
 
 impl From<Barred> for WatchError {
     fn from(barred: Barred) -> Self {
-        Self::Unavailable { reason: barred.to_string() }
+        let reason = barred.to_string();
+        if barred == Barred::Unconfirmed {
+            Self::Unavailable { reason }
+        } else {
+            Self::NotAllowed { reason }
+        }
     }
 }
 

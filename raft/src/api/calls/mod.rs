@@ -15,10 +15,11 @@ mod requests;
 mod waiting;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use protocol::client::{Answer, Query, QueryError, Submit, SubmitError, Submitted};
+use protocol::client::{Answer, Outcome, Query, QueryError, Submit, SubmitError, Submitted};
 use protocol::token::Role;
 use protocol::wall_clock_ms;
 use tarpc::context::Context;
@@ -70,7 +71,7 @@ impl ClientServer {
 
     /// Creates a server for a connection of a client or a peer, with a limited backlog.
     pub(crate) fn of_connection(shared: Arc<Handles>) -> Self {
-        let backlog = Backlog::new(Arc::clone(&shared.metrics.backlog_bytes));
+        let backlog = Backlog::new(Arc::clone(&shared.reports.backlog_bytes));
         Self { backlog, ..Self::new(shared) }
     }
 
@@ -121,6 +122,11 @@ impl ClientServer {
         submitted: Result<Submitted, SubmitError>,
     ) -> Result<Submitted, SubmitError> {
         let submitted = submitted.map(|it| self.backlog.hold_result(it));
+        if let Ok(Submitted { index, outcome: Outcome::Done(_) | Outcome::AlreadyApplied }) =
+            submitted
+        {
+            self.shared.reports.acknowledged_index.fetch_max(index, Ordering::Relaxed);
+        }
         self.shared.metrics.note_submit(took, &submitted);
         self.note_activity(took, command, &submitted);
         submitted

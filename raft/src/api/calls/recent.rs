@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use protocol::client::recent::{NO_LEADER, RecentAnswer, RecentQuery};
+use protocol::client::recent::{RecentAnswer, RecentQuery};
 use protocol::client::{Answer, QueryError};
 use tokio::sync::oneshot;
 
@@ -23,7 +23,7 @@ impl ClientServer {
         let CopyAge { steady_ms, reached } = self.copy_age().await?;
         if let Some(mark) = reached.filter(|mark| mark.age_ms <= max_stale_ms) {
             let due = self.due_from(started, deadline);
-            let read = self.read_own_copy(due, &request.query, request.for_kv, mark.index);
+            let read = self.read_own_copy(due, &request.query, request.for_kv, mark.index, false);
             let answer = match read.await {
                 Ok(answer) => Some(Ok(answer)),
                 Err(StageError::Final(error)) => Some(Err(error)),
@@ -35,15 +35,15 @@ impl ClientServer {
             }
         }
         let forward = request.forward;
-        let reason = match self.answer_query(deadline, request.linearizable()).await {
+        let no_answer = match self.answer_query(deadline, request.linearizable()).await {
             Ok(answer) => {
                 let mark = Mark { steady_ms, index: Index(answer.read_index) };
                 // If the queue is full, a later read proves the next mark.
                 drop(self.shared.inbox.try_send(EntriesEvent::Proven(mark)));
                 return Ok(answer.into());
             }
-            Err(QueryError::NotLeader { .. }) if forward => NO_LEADER.to_owned(),
-            Err(QueryError::Unavailable { reason }) => reason,
+            Err(QueryError::NotLeader { .. }) if forward => None,
+            Err(QueryError::Unavailable { reason }) => Some(reason),
             Err(error) => return Err(error),
         };
         let copy = match reached {
@@ -54,7 +54,10 @@ impl ClientServer {
             Some(_) => "the copy of this node does not answer".to_owned(),
             None => "this node does not know how old its copy is".to_owned(),
         };
-        Err(QueryError::Unavailable { reason: format!("{copy}, and {reason}") })
+        Err(match no_answer {
+            Some(reason) => QueryError::Unavailable { reason: format!("{copy}, and {reason}") },
+            None => QueryError::no_leader(&copy),
+        })
     }
 
     pub(crate) async fn copy_age(&self) -> Result<CopyAge, QueryError> {
@@ -67,13 +70,14 @@ impl ClientServer {
         age.await.map_err(|_gone| QueryError::NotLeader { hint: None })
     }
 
-    /// Asks the state machine of this node, once it has applied `index`.
+    /// Asks the state machine of this node, once it has applied `index`. Only tables take a query that `is_watched`.
     pub(crate) async fn read_own_copy(
         &self,
         due: Instant,
         query: &Bytes,
         for_kv: bool,
         index: Index,
+        is_watched: bool,
     ) -> Result<Answer, StageError<QueryError>> {
         let _waits = self.admit_query(query, for_kv)?;
         let (held, _turn) = self.begin_read(due, self.backlog.hold(query.clone())).await?;
@@ -82,6 +86,7 @@ impl ClientServer {
             let event = |reply| EntriesEvent::QueryCopy {
                 query: held.clone(),
                 index,
+                is_watched,
                 timeout_ticks,
                 backlog,
                 reply,

@@ -19,16 +19,14 @@ use tokio::time::{sleep, sleep_until, timeout, timeout_at};
 use super::ClientServer;
 use crate::command::{Command, Kind};
 use crate::consensus::NodeId;
-use crate::counters::Ticket;
 use crate::in_ticks;
 use crate::intake::Place;
+use crate::observe::counters::Ticket;
 use crate::peer::forward::{Failure, ForwardItem, Forwarded};
 use crate::peer::later::Later;
 use crate::peer::peer_contract::{Forward, ForwardResponse};
 use crate::pipeline::digest_commits::CommitsStatus;
-use crate::pipeline::digest_entries::{
-    EntriesEvent, ExtraEvent, MAX_WAITING_CALLERS, Signed, Submission,
-};
+use crate::pipeline::digest_entries::{EntriesEvent, MAX_WAITING_CALLERS, Submission};
 use crate::pipeline::machine_link::KnownMachine;
 use crate::pipeline::{QueryOutcome, Reply, StageError, SubmitOutcome};
 
@@ -110,7 +108,7 @@ impl ClientServer {
         if self.lane.is_overrun() {
             return Err(SubmitError::Busy);
         }
-        let _waits = self.shared.metrics.requests_waiting.issue();
+        let _waits = self.shared.reports.requests_waiting.issue();
         let patience = due.saturating_duration_since(Instant::now()) * 7 / 8;
         // Otherwise the results for a client that does not read would fill the memory.
         let has_read = async {
@@ -176,7 +174,7 @@ impl ClientServer {
             .map_err(|(bytes, limit)| QueryError::TooLarge { bytes, limit })?;
         self.check_type(for_kv, |reason| QueryError::Refused { reason })?;
         self.check_request(query)?;
-        let waits = self.shared.metrics.requests_waiting.issue();
+        let waits = self.shared.reports.requests_waiting.issue();
         if self.is_busy() { Err(QueryError::Busy) } else { Ok(waits) }
     }
 
@@ -241,21 +239,11 @@ impl ClientServer {
             sequence: request.sequence,
             acked_below: request.acked_below,
             body: request.command,
+            caller: self.signature().filter(|_| matches!(kind, Kind::Apply | Kind::Event)),
             timeout_ticks: in_ticks(timeout, self.shared.tick),
             reply,
         };
-        match self.signature().filter(|_| matches!(kind, Kind::Apply | Kind::Event)) {
-            Some(caller) => self.queue_signed(Signed::command(caller, submission)),
-            None => self.queue(EntriesEvent::Submit(submission), SubmitError::Busy),
-        }
-        .map(|()| outcome)
-    }
-
-    pub(crate) fn queue_signed(&self, entry: Signed) -> Result<(), StageError<SubmitError>> {
-        self.shared
-            .extra_events
-            .try_send(ExtraEvent::Signed(entry))
-            .map_err(|error| not_queued(&error, SubmitError::Busy))
+        self.queue(EntriesEvent::Submit(submission), SubmitError::Busy).map(|()| outcome)
     }
 
     /// Returns the state machine of this leader, if it must check the command first.
@@ -346,7 +334,7 @@ impl ClientServer {
         request: &Submit,
         forward: impl Fn() -> Forward,
     ) -> Result<Submitted, SubmitError> {
-        let _waits = self.shared.metrics.requests_waiting.issue();
+        let _waits = self.shared.reports.requests_waiting.issue();
         if self.is_busy() {
             return Err(SubmitError::Busy);
         }
@@ -444,7 +432,7 @@ impl ClientServer {
 
     /// Returns whether too many requests are in progress at this node.
     pub(crate) fn is_busy(&self) -> bool {
-        let waiting = self.shared.metrics.requests_waiting.outstanding();
+        let waiting = self.shared.reports.requests_waiting.outstanding();
         waiting > MAX_WAITING_CALLERS + self.shared.reports.intake.waiting()
     }
 
@@ -470,7 +458,7 @@ impl ClientServer {
     }
 
     /// Queues an event for the first stage. Fails with `busy` if the queue is full.
-    pub(super) fn queue<E>(&self, event: EntriesEvent, busy: E) -> Result<(), StageError<E>> {
+    pub(crate) fn queue<E>(&self, event: EntriesEvent, busy: E) -> Result<(), StageError<E>> {
         self.shared.inbox.try_send(event).map_err(|error| not_queued(&error, busy))
     }
 

@@ -18,7 +18,7 @@ use protocol::keys::ClusterKeys;
 use protocol::kv::command::Command;
 
 use super::*;
-use crate::api::handles::{MAX_SESSION_OPENINGS, Shared, StoreError};
+use crate::api::handles::{Handles, MAX_SESSION_OPENINGS, StoreError};
 use crate::api::operator::OperatorServer;
 use crate::command::Kind;
 use crate::consensus::{Index, NodeId};
@@ -47,7 +47,7 @@ struct Follower {
 
 impl Follower {
     fn new(election_timeout: Duration) -> Self {
-        let (dir, shared, events) = Shared::for_tests();
+        let (dir, shared, events) = Handles::for_tests();
         let (leader, leader_seen) = watch::channel(Some(OLD));
         let (committed, committed_seen) = watch::channel(Index(5));
         tokio::spawn(refuse_all(events, leader_seen.clone()));
@@ -55,7 +55,7 @@ impl Follower {
         let (to_new, new) = mpsc::channel(8);
         let route = |forwards| Route { address: "host:1".to_owned(), forwards };
         let routes = [(OLD, route(to_old)), (NEW, route(to_new))].into();
-        let server = ClientServer::new(Handles::without_pipeline(Shared {
+        let server = ClientServer::new(Arc::new(Handles {
             routes: watch::channel(Arc::new(routes)).1,
             leader: leader_seen,
             committed: committed_seen,
@@ -124,7 +124,7 @@ async fn query_counts_as_memory_while_it_waits_for_a_change() {
     let server = ClientServer::of_connection(Arc::clone(shared));
     let mut waiting = pin!(server.query(crate::deadline(TIMEOUT), request));
     assert!(poll_immediate(&mut waiting).await.is_none());
-    assert_eq!(shared.metrics.backlog_bytes.load(Ordering::Relaxed), 5000);
+    assert_eq!(shared.reports.backlog_bytes.load(Ordering::Relaxed), 5000);
 }
 
 /// Found by review: nothing else ends a call in a batch.
@@ -368,10 +368,10 @@ async fn concurrent_session_openings_are_limited() {
 /// have.
 #[tokio::test]
 async fn leader_with_wrong_state_machine_takes_no_commands() {
-    let (_dir, shared, mut events) = Shared::for_tests();
+    let (_dir, shared, mut events) = Handles::for_tests();
     let mut machine = shared.machine.borrow().clone();
     machine.name = Some("program".to_owned());
-    let server = ClientServer::new(Handles::without_pipeline(Shared {
+    let server = ClientServer::new(Arc::new(Handles {
         leader: watch::channel(Some(shared.node.id)).1,
         machine: watch::channel(machine).1,
         ..shared

@@ -189,7 +189,7 @@ impl Caller {
         reports.told_revision.fetch_max(revision.try_into().unwrap_or(0), Ordering::Relaxed);
         // Some clients have no unsigned numbers.
         let cluster_id = u64::try_from(node.cluster().unwrap_or_default() >> 65).ok()?.max(1);
-        let raft_term = self.shared().metrics.leader_term.load(Ordering::Relaxed).max(1);
+        let raft_term = self.shared().reports.leader_term.load(Ordering::Relaxed).max(1);
         Some(ResponseHeader { cluster_id, member_id: node.id.0, revision, raft_term })
     }
 

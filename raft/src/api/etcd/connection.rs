@@ -78,7 +78,7 @@ pub(crate) async fn run(
         };
         let (port, evicted) = (Arc::clone(&port), silent.add());
         protocol::task::spawn(async move {
-            let _held = (permit, port.shared.metrics.http_connections.issue());
+            let _held = (permit, port.shared.reports.http_connections.issue());
             if let Err(error) = Box::pin(port.serve(io, evicted)).await {
                 tracing::debug!(%error, "connection to the etcd port dropped");
             }

@@ -1,7 +1,7 @@
 //! The error of a request to the key-value store. The watchers keep it, and both HTTP and etcd
 //! translate it.
 
-use protocol::client::{QueryError, SubmitError};
+use protocol::client::{DeclineCode, QueryError, SubmitError};
 use protocol::etcd::Refusal;
 
 /// Why the store has not answered.
@@ -27,15 +27,18 @@ pub(crate) enum StoreError {
 
 impl From<SubmitError> for StoreError {
     fn from(error: SubmitError) -> Self {
-        let (is_over_quota, is_barred) = (error.is_no_room(), error.is_not_allowed());
         #[allow(clippy::wildcard_enum_match_arm, reason = "the safe answer for all others")]
         match error {
             SubmitError::NotLeader { .. } => Self::NoLeader,
             SubmitError::Busy => Self::Busy,
             SubmitError::TooLarge { .. } => Self::Refused(Refusal::TooLarge),
-            SubmitError::Refused { reason } if is_over_quota => Self::OverQuota(reason),
-            SubmitError::Refused { reason } if is_barred => Self::NotAllowed(reason),
-            SubmitError::Refused { reason } => Self::Unsupported(reason),
+            SubmitError::Declined { code: DeclineCode::NoRoom, reason } => Self::OverQuota(reason),
+            SubmitError::Declined { code: DeclineCode::NotAllowed, reason } => {
+                Self::NotAllowed(reason)
+            }
+            SubmitError::Refused { reason } | SubmitError::Declined { reason, .. } => {
+                Self::Unsupported(reason)
+            }
             other => Self::NoAnswer(other.to_string()),
         }
     }
@@ -43,16 +46,15 @@ impl From<SubmitError> for StoreError {
 
 impl From<QueryError> for StoreError {
     fn from(error: QueryError) -> Self {
-        let is_barred = error.is_not_allowed();
         match error {
-            QueryError::Refused { reason } if is_barred => Self::NotAllowed(reason),
+            QueryError::NotAllowed { reason } => Self::NotAllowed(reason),
             QueryError::NotLeader { .. } => Self::NoLeader,
             QueryError::Busy => Self::Busy,
             QueryError::TooLarge { .. } => Self::Refused(Refusal::TooLarge),
             QueryError::Refused { reason } => Self::Unsupported(reason),
-            QueryError::MachineFails { reason } | QueryError::Unavailable { reason } => {
-                Self::NoAnswer(reason)
-            }
+            QueryError::MachineFails { reason }
+            | QueryError::Unavailable { reason }
+            | QueryError::NoLeader { reason } => Self::NoAnswer(reason),
         }
     }
 }

@@ -100,7 +100,7 @@ pub(super) async fn hold_document(State(api): State<Api>, response: Response) ->
         return response;
     }
     let (head, body) = response.into_parts();
-    let total_bytes = &api.shared().metrics.backlog_bytes;
+    let total_bytes = &api.shared().reports.backlog_bytes;
     let document = to_bytes(body, usize::MAX).await.ok();
     match document.and_then(|document| Backlog::hold_in_total(total_bytes, document)) {
         Some(document) => Response::from_parts(head, document.into()),

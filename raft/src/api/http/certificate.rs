@@ -9,7 +9,7 @@ use rustls::pki_types::ServerName;
 use rustls::server::Acceptor;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig};
 
-use crate::reports::Reports;
+use crate::observe::reports::Reports;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 

@@ -9,7 +9,7 @@ use axum::http::header::ACCEPT;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use protocol::machine::tables::{Refusal, UNKNOWN_NAME};
+use protocol::tables::{Refusal, UNKNOWN_NAME};
 use tokio::time::timeout;
 
 use super::api::Api;

@@ -90,5 +90,6 @@ fn problem(error: &WatchError) -> Problem {
             Problem::new(Kind::Compacted, detail).with("first_index", *first)
         }
         WatchError::Unavailable { .. } => Problem::new(Kind::NotResponding, detail),
+        WatchError::NotAllowed { .. } => Problem::new(Kind::NotAllowed, detail),
     }
 }

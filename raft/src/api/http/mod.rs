@@ -85,6 +85,7 @@ pub async fn run(
     connections: Connections,
 ) {
     let metrics = Arc::clone(&shared.metrics);
+    let reports = Arc::clone(&shared.reports);
     let slots = Arc::new(Semaphore::new(max_connections));
     let watchers = Arc::new(Semaphore::new(for_watchers(max_connections)));
     let routers = Arc::new(Routers::new(shared));
@@ -116,7 +117,7 @@ pub async fn run(
             place,
             Arc::clone(&routers),
             evicted,
-            metrics.http_connections.issue(),
+            reports.http_connections.issue(),
         );
     };
     loop {

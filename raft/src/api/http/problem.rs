@@ -4,11 +4,10 @@
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use protocol::client::{NO_ROOM, QueryError, SubmitError};
-use protocol::internal::brakes::PAUSED;
-use protocol::internal::lineage::is_replaced;
+use protocol::client::{DeclineCode, QueryError, SubmitError};
 use protocol::kv::json::with_bytes;
-use protocol::machine::tables::{Refusal, UNKNOWN_NAME};
+use protocol::tables::UNKNOWN_NAME;
+use protocol::tables::rejection::Rejection;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -181,14 +180,12 @@ impl Problem {
         if self.kind != Kind::RefusedByMachine {
             return self;
         }
-        if self.detail.starts_with(NO_ROOM) {
-            return Self { kind: Kind::OverQuota, ..self };
-        } else if self.detail.starts_with(PAUSED) {
-            return Self { kind: Kind::Paused, ..self };
-        }
-        let Some(refusal) = Refusal::parse(self.detail.as_bytes()) else {
-            // Not the program has refused it: the cluster has skipped it.
-            return self.with("error", "CommandFailed");
+        let refusal = match Rejection::decode(self.detail.as_bytes()) {
+            Some(Rejection::Refused(refusal)) => refusal,
+            Some(Rejection::NoRoom(_)) => return Self { kind: Kind::OverQuota, ..self },
+            Some(Rejection::Paused(_)) => return Self { kind: Kind::Paused, ..self },
+            // Not the program has refused it: it has failed, or the cluster has skipped it.
+            Some(Rejection::Failed(_)) | None => return self.with("error", "CommandFailed"),
         };
         let kind = if refusal.error == UNKNOWN_NAME { Kind::NoSuchRoute } else { self.kind };
         let problem = Self { kind, detail: refusal.detail, ..self }.with("error", refusal.error);
@@ -294,16 +291,14 @@ pub(super) fn submit_problem(error: &SubmitError, forward: bool) -> Problem {
         SubmitError::CommittedNotApplied { is_stuck: true, .. } => Kind::MachineFails,
         SubmitError::CommittedNotApplied { .. } => Kind::CommittedNotApplied,
         SubmitError::Unknown { .. } => Kind::Unknown,
-        SubmitError::Refused { .. } if error.is_sequence_reused() => Kind::SequenceReused,
-        // Clients know it by its first word.
-        SubmitError::Refused { reason } if is_replaced(error) => {
-            return Problem::new(Kind::Replaced, reason.clone());
-        }
-        SubmitError::Refused { reason } if reason.starts_with(PAUSED) => {
-            return Problem::new(Kind::Paused, reason.clone());
-        }
-        SubmitError::Refused { .. } if error.is_no_room() => Kind::OverQuota,
-        SubmitError::Refused { .. } if error.is_not_allowed() => Kind::NotAllowed,
+        SubmitError::Declined { code, reason } => match code {
+            // The packages of 0.1.22 know these two by the first word of the detail.
+            DeclineCode::Replaced => return Problem::new(Kind::Replaced, reason.clone()),
+            DeclineCode::Paused => return Problem::new(Kind::Paused, reason.clone()),
+            DeclineCode::SequenceReused => Kind::SequenceReused,
+            DeclineCode::NoRoom => Kind::OverQuota,
+            DeclineCode::NotAllowed => Kind::NotAllowed,
+        },
         SubmitError::Refused { .. } => Kind::RefusedByMachine,
         SubmitError::Denied(_) => Kind::RoleTooLow,
     };
@@ -322,13 +317,14 @@ pub(super) fn query_problem(error: &QueryError, forward: bool) -> Problem {
         QueryError::NotLeader { .. } => Kind::NotTheLeader,
         QueryError::Busy => Kind::Busy,
         QueryError::TooLarge { .. } => Kind::TooLarge,
-        QueryError::Unavailable { .. } if error.lacks_leader() => Kind::NoLeader,
+        QueryError::NoLeader { .. } => Kind::NoLeader,
         QueryError::Unavailable { .. } => Kind::Unavailable,
         QueryError::MachineFails { .. } => Kind::MachineFails,
-        QueryError::Refused { .. } if error.is_not_allowed() => Kind::NotAllowed,
+        QueryError::NotAllowed { .. } => Kind::NotAllowed,
         QueryError::Refused { .. } => Kind::RefusedByMachine,
     };
-    Problem { explains_copy: error.lacks_leader(), ..Problem::new(kind, error.to_string()) }
+    let explains_copy = matches!(error, QueryError::NoLeader { .. });
+    Problem { explains_copy, ..Problem::new(kind, error.to_string()) }
 }
 
 #[cfg(test)]
@@ -336,20 +332,27 @@ mod tests {
     use super::*;
     use crate::recorded::sentence;
 
+    fn as_received<E: Serialize + serde::de::DeserializeOwned>(sent: &E) -> E {
+        postcard::from_bytes(&postcard::to_vec(sent).unwrap()).unwrap()
+    }
+
     #[test]
     fn recorded_refusals_have_problems_of_their_own() {
         for (name, kind) in [
             ("refusal/no-room", Kind::OverQuota),
             ("refusal/sequence-reused", Kind::SequenceReused),
         ] {
-            let error = SubmitError::Refused { reason: sentence(name).to_owned() };
+            let error = as_received(&SubmitError::Refused { reason: sentence(name).to_owned() });
             assert_eq!(submit_problem(&error, true).kind, kind);
         }
         let of_tables =
             refused_by_machine(7, sentence("refusal/no-room").as_bytes()).with_refusal();
         assert_eq!((of_tables.kind, of_tables.members), (Kind::OverQuota, json!({})));
         let reason = sentence("refusal/no-leader");
-        let problem = query_problem(&QueryError::Unavailable { reason: reason.to_owned() }, true);
+        let problem = query_problem(
+            &as_received(&QueryError::Unavailable { reason: reason.to_owned() }),
+            true,
+        );
         assert_eq!(problem.kind, Kind::NoLeader);
         assert!(problem.with_cause(None).detail.ends_with(reason), "it keeps the age of the copy");
     }

@@ -19,10 +19,10 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use protocol::client::archive::ArchiveNote;
 use protocol::client::backups::Backups;
-use protocol::internal::functions::{
+use protocol::machine::versions::Stage;
+use protocol::tables::functions::{
     BOUNDS_US, Counts, Function, Functions, Kind, Queue, Replacements,
 };
-use protocol::machine::versions::Stage;
 use protocol::task::spawn_blocking;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -33,11 +33,11 @@ use super::resources::{Resources, resident_bytes};
 use super::status::{core_status, readiness};
 use crate::api::operator::{Readiness, lacks_backup, own_functions};
 use crate::consensus::{RoleName, Status};
-use crate::counters::Metrics;
 use crate::membership::expiries::Report;
+use crate::observe::counters::Metrics;
+use crate::observe::reports::Reports;
 use crate::peer::gossip_link::GossipView;
 use crate::pipeline::digest_commits::CommitsStatus;
-use crate::reports::Reports;
 use crate::snapshots::storage::StoredSnapshot;
 
 const TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -294,15 +294,15 @@ impl Scrape {
     }
 
     fn encode_connections(&self, page: &mut Page<'_>) -> fmt::Result {
-        let (metrics, view) = (&self.metrics, &self.gossip_view);
+        let (metrics, reports, view) = (&self.metrics, &self.reports, &self.gossip_view);
         let states = STATES.map(|state| (state, view.members.iter().filter(|it| it.state == state).count() as u64));
         page.count("outrigger_peers_connected", "Open connections to peers", metrics.peers_connected.outstanding())?;
         page.flag("outrigger_machine_attached", "1 if the state machine is connected", self.commits.is_attached())?;
         page.flag("outrigger_member_connected", "1 if the member daemon is connected, or not used", view.is_connected())?;
         page.gauges("outrigger_gossip_members", "Cluster members by gossip state", "state", states)?;
-        page.count("outrigger_requests_waiting", "Requests that wait, forwarded or not", metrics.requests_waiting.outstanding())?;
-        page.count("outrigger_backlog_bytes", "Memory for large queries and unread answers", metrics.backlog_bytes.load(Ordering::Relaxed))?;
-        page.count("outrigger_http_connections", "Open HTTP connections", metrics.http_connections.outstanding())?;
+        page.count("outrigger_requests_waiting", "Requests that wait, forwarded or not", reports.requests_waiting.outstanding())?;
+        page.count("outrigger_backlog_bytes", "Memory for large queries and unread answers", reports.backlog_bytes.load(Ordering::Relaxed))?;
+        page.count("outrigger_http_connections", "Open HTTP connections", reports.http_connections.outstanding())?;
         page.metric("outrigger_http_turned_away", "HTTP connections over the limit, which only serve health checks", &metrics.http_turned_away)
     }
 

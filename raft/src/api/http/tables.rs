@@ -1,4 +1,4 @@
-//! A route for each command and query of a [program with tables](protocol::machine::tables).
+//! A route for each command and query of a [program with tables](protocol::tables).
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
 use bytes::Bytes;
 use protocol::client::MAX_COMMAND_BYTES;
-use protocol::machine::tables::{self, Invocation, MAX_KEY_BYTES, OPENAPI_QUERY};
+use protocol::tables::{self, Invocation, MAX_KEY_BYTES, OPENAPI_QUERY};
 use serde_json::value::RawValue;
 
 use super::api::{Answered, Api, Applied, RequestOptions, parameters};

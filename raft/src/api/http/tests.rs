@@ -31,10 +31,10 @@ use tokio_rustls::client::TlsStream;
 
 use super::{Connections, https, run};
 use crate::api::client_access::{ClientAccess, ClientAuth};
-use crate::api::handles::{Handles, Shared};
+use crate::api::handles::Handles;
 use crate::command::Kind;
 use crate::consensus::{Entry, Index, LogId, Membership, NodeId, Status, Term};
-use crate::counters::Metrics;
+use crate::observe::counters::Metrics;
 use crate::peer::gossip_link::GossipView;
 use crate::peer::peers::{Route, Routes};
 use crate::pipeline::digest_entries::{Condition, EntriesEvent, Submission};
@@ -98,7 +98,7 @@ async fn serve_as(
     access: ClientAccess,
     connections: fn(watch::Receiver<bool>) -> Connections,
 ) -> Served {
-    let (dir, shared, events) = Shared::for_tests();
+    let (dir, shared, events) = Handles::for_tests();
     let (commands, queries) = (Arc::default(), Arc::default());
     let committed = script.committed.clone();
     let stage = Stage { script, commands, queries, id: shared.node.id };
@@ -114,7 +114,7 @@ async fn serve_as(
         http_address: "other:6003".to_owned(),
     };
     let gossip_view = GossipView { members: Arc::new([leader]), ..GossipView::default() };
-    let shared = Shared {
+    let shared = Handles {
         routes: watch::channel(routes()).1,
         gossip_view: watch::channel(gossip_view).1,
         leader: watch::channel(Some(LEADER)).1,
@@ -127,7 +127,7 @@ async fn serve_as(
     let address = listener.local_address().unwrap();
     let (stop, stopping) = watch::channel(false);
     let connections = connections(stopping);
-    let handles = Handles::without_pipeline(shared);
+    let handles = Arc::new(shared);
     let server = tokio::spawn(run(listener, handles, MAX_CONNECTIONS, connections.clone()));
     Served { metrics, address, stop, connections, server, commands, queries, keys, _dir: dir }
 }

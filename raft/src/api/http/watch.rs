@@ -87,7 +87,7 @@ pub(super) async fn watch(api: Api, head: Parts) -> Result<Response, Problem> {
     let server = api.server.clone();
     let events = events.take_until(async move { server.until_barred().await });
     let held = move |events: String| {
-        Backlog::hold_in_total(&api.shared().metrics.backlog_bytes, events.into())
+        Backlog::hold_in_total(&api.shared().reports.backlog_bytes, events.into())
     };
     let events = events.scan((), move |(), events| ready(held(events).map(Ok::<_, !>)));
     Ok((STREAM_HEADERS, Body::from_stream(events)).into_response())
@@ -120,7 +120,7 @@ async fn next_events(
         }
         Err(WatchError::Compacted { first }) => (compacted(first, eventsource), None),
         // The client can resume at another node.
-        Err(WatchError::Unavailable { .. }) => return None,
+        Err(WatchError::Unavailable { .. } | WatchError::NotAllowed { .. }) => return None,
     })
 }
 

@@ -12,8 +12,8 @@ use protocol::client::{Answer, Outcome, Query, QueryError, SubmitError, Submitte
 use protocol::hex::from_hex;
 use protocol::machine::KV_TYPE;
 use protocol::machine::failure::one_line;
-use protocol::machine::tables::OPENAPI_QUERY;
 use protocol::machine::versions::Version;
+use protocol::tables::OPENAPI_QUERY;
 use protocol::token::{Role, check_name};
 use protocol::wire::certificate::{Certificate, Flaw};
 use rustls::RootCertStore;
@@ -28,7 +28,7 @@ use crate::command::Tagged;
 use crate::peer::forward::ForwardItem;
 use crate::peer::later::Later;
 use crate::peer::peer_contract::ForwardResponse;
-use crate::pipeline::digest_entries::{Content, ExtraEvent, Signed};
+use crate::pipeline::digest_entries::{EntriesEvent, TaggedWrite};
 use crate::pipeline::{StageError, SubmitOutcome, ask};
 
 /// Pause after an answer of the leader, and after none.
@@ -116,7 +116,7 @@ impl OperatorServer {
 
     /// Returns what the log of this node says, and whether it is the leader's. The gate learns it.
     async fn own_access(&self) -> Option<(Arc<Access>, bool)> {
-        let (access, leads) = ask(&self.shared.extra_events, ExtraEvent::Access).await?;
+        let (access, leads) = ask(&self.shared.inbox, EntriesEvent::Access).await?;
         self.shared.node.gate.learn(Arc::clone(&access));
         Some((access, leads))
     }
@@ -242,8 +242,9 @@ impl OperatorServer {
 
     pub(crate) async fn record_locally(&self, due: Instant, entry: Tagged) -> SubmitOutcome {
         let (reply, outcome) = oneshot::channel();
-        let content = Content::Tagged(entry.into(), self.server.timeout_ticks(due), reply);
-        self.server.queue_signed(Signed { caller: self.server.signature(), content })?;
+        let (caller, timeout_ticks) = (self.server.signature(), self.server.timeout_ticks(due));
+        let write = TaggedWrite { entry: entry.into(), caller, timeout_ticks, reply };
+        self.server.queue(EntriesEvent::Write(write), SubmitError::Busy)?;
         outcome.await.map_err(|_gone| stopping())?
     }
 }

@@ -18,7 +18,7 @@ use super::OperatorServer;
 use super::error::CallError;
 use crate::archive::VERSIONS;
 use crate::consensus::Index;
-use crate::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
+use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::{ask, entries};
 
 /// An answer ends when it has this size.
@@ -41,7 +41,7 @@ impl OperatorServer {
         stretch.leads = *shared.leader.borrow() == Some(shared.node.id);
         stretch.has_tables = shared.machine.borrow().can.has_tables;
         stretch.runs_once =
-            ask(&shared.extra_events, ExtraEvent::AskOnlyRepeats).await.flatten().is_some();
+            ask(&shared.inbox, EntriesEvent::AskOnlyRepeats).await.flatten().is_some();
         stretch.first = if from == 0 { committed + 1 } else { from };
         let mut next = stretch.first;
         while next <= committed && bytes.len() < ANSWER_BYTES {

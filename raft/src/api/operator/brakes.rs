@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use protocol::client::operator::Request;
-use protocol::internal::brakes::{Brakes, MAX_PAUSED, Rollback};
-use protocol::internal::edits::{Edit, Edited};
-use protocol::internal::functions::Kind as FunctionKind;
 use protocol::machine::failure::one_line;
-use protocol::machine::tables::is_name;
 use protocol::machine::versions::Version;
+use protocol::tables::brakes::{Brakes, MAX_PAUSED, Rollback};
+use protocol::tables::edits::{Edit, Edited};
+use protocol::tables::functions::Kind as FunctionKind;
+use protocol::tables::is_name;
 use protocol::wire::Endpoint;
 use tokio::time::sleep;
 
@@ -26,7 +26,7 @@ use crate::api::handles::Handles;
 use crate::command::{Command, Kind, Tagged};
 use crate::consensus::NodeId;
 use crate::pipeline::ask;
-use crate::pipeline::digest_entries::ExtraEvent;
+use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::{RaftIdentity, versions};
 use serde_json::{Value, json};
 
@@ -35,7 +35,7 @@ const MAX_USER_BYTES: usize = 200;
 
 /// Also returns the newest version.
 pub(crate) async fn known(node: &Handles) -> Option<(Brakes, Option<Version>)> {
-    ask(&node.extra_events, ExtraEvent::Brakes).await
+    ask(&node.inbox, EntriesEvent::Brakes).await
 }
 
 /// One call that follows a bad version or a restore.
@@ -114,10 +114,7 @@ impl Repair<'_> {
             let leader = *server.shared.leader.borrow();
             if leader != Some(server.shared.node.id) || Instant::now() >= due {
                 return Err(server.not_leader(leader).into());
-            } else if ask(&server.shared.extra_events, ExtraEvent::Access)
-                .await
-                .is_some_and(|it| it.1)
-            {
+            } else if ask(&server.shared.inbox, EntriesEvent::Access).await.is_some_and(|it| it.1) {
                 return known(&server.shared).await.ok_or(CallError::Stopping);
             }
             sleep(INTERVAL).await;

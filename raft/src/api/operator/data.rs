@@ -1,4 +1,4 @@
-//! Writes the [edits](protocol::internal::edits) of an operator, and does this node's part of `outrigger purge`.
+//! Writes the [edits](protocol::tables::edits) of an operator, and does this node's part of `outrigger purge`.
 //!
 //! That part has two halves. The first gives the tables a new file, drops the results that sessions keep, and lets the log go on in
 //! clean files. When all nodes have done that, the command writes another entry. So each snapshot that has this entry is clean, on
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use protocol::client::MAX_COMMAND_BYTES;
 use protocol::client::archive::Base64;
 use protocol::client::operation::OperationError;
-use protocol::internal::edits::{Edit, Edited, Purged};
+use protocol::tables::edits::{Edit, Edited, Purged};
 use protocol::task::spawn_blocking;
 use protocol::wall_clock_ms;
 use tokio::task::JoinError;
@@ -23,7 +23,7 @@ use crate::api::handles::Handles;
 use crate::consensus::Index;
 use crate::membership::start_over;
 use crate::pipeline::ask;
-use crate::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
+use crate::pipeline::digest_entries::EntriesEvent;
 use crate::snapshots::storage::SnapshotError;
 
 const INTERVAL: Duration = Duration::from_millis(20);
@@ -132,15 +132,14 @@ pub(super) async fn purge_state(
         .await?
         .map_err(Declined::Outdated)?;
     // It has arguments and results.
-    match std::fs::remove_file(shared.node.directory.join(protocol::internal::later_effects::FILE))
-    {
+    match std::fs::remove_file(shared.node.directory.join(protocol::tables::later_effects::FILE)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             return Err(Declined::Outdated(error));
         }
         Ok(()) | Err(_) => {}
     }
-    let forget = |reply| ExtraEvent::ForgetResults(Index(entry), reply);
-    ask(&shared.extra_events, forget).await.ok_or(Declined::Stopping)?;
+    let forget = |reply| EntriesEvent::ForgetResults(Index(entry), reply);
+    ask(&shared.inbox, forget).await.ok_or(Declined::Stopping)?;
     reports.activity.forget();
     let log = reports.log.get().ok_or(Declined::Stopping)?;
     let last = log.run(crate::wal::Wal::begin_clean_segment).await.ok_or(Declined::Stopping)?;

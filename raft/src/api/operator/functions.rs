@@ -1,11 +1,10 @@
-//! The [numbers of each function](protocol::internal::functions): of this node for the metrics, and of all nodes for the page.
+//! The [numbers of each function](protocol::tables::functions): of this node for the metrics, and of all nodes for the page.
 
 use std::time::{Duration, Instant};
 
 use futures_util::future::{join, join_all};
 use protocol::client::operator::{CallError, Operator, Request};
-use protocol::internal::functions::{Functions, Kind};
-use protocol::machine::calls::Call;
+use protocol::tables::functions::{Functions, Kind};
 use protocol::token::Limits;
 use protocol::wire::Endpoint;
 use serde::de::DeserializeOwned;
@@ -25,8 +24,7 @@ const MAX_WARNINGS: usize = 10;
 /// Returns the numbers of this node, as far as the client may see them. `None` without tables that answer.
 pub(crate) async fn own_functions(server: &ClientServer, with_queues: bool) -> Option<Functions> {
     let machine = server.shared.machine.borrow().clone();
-    let json = machine.observe(Call::Functions(with_queues), ANSWER_LIMIT).await?;
-    let mut own: Functions = serde_json::from_slice(&json).ok()?;
+    let mut own = machine.functions(with_queues, ANSWER_LIMIT).await?;
     for failure in &mut own.failures {
         failure.node.clone_from(&server.shared.node.name);
     }
@@ -93,10 +91,7 @@ pub(super) async fn warnings(shared: &Handles) -> Vec<String> {
             .is_some()
     });
     let machine = shared.machine.borrow().clone();
-    if is_due
-        && let Some(json) = machine.observe(Call::Functions(false), WARNINGS_INTERVAL).await
-        && let Ok(all) = serde_json::from_slice::<Functions>(&json)
-    {
+    if is_due && let Some(all) = machine.functions(false, WARNINGS_INTERVAL).await {
         known.send_modify(|it| {
             it.0 = all.warnings(protocol::wall_clock_ms()).take(MAX_WARNINGS).collect();
         });

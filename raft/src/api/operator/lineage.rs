@@ -1,11 +1,11 @@
-//! The calls about the [fence and the commits](protocol::internal::lineage).
+//! The calls about the [fence and the commits](protocol::tables::lineage).
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use protocol::client::operation::OperationError;
-use protocol::internal::lineage::{Change, Commit, Lineage, Succession, safe};
 use protocol::machine::versions::Version;
+use protocol::tables::lineage::{Change, Commit, Lineage, Succession, safe};
 
 use super::OperatorServer;
 use super::error::CallError;
@@ -13,10 +13,10 @@ use crate::api::calls::ClientServer;
 use crate::api::handles::Handles;
 use crate::command::Tagged;
 use crate::pipeline::ask;
-use crate::pipeline::digest_entries::ExtraEvent;
+use crate::pipeline::digest_entries::EntriesEvent;
 
 pub(super) async fn known(node: &Handles) -> Result<Arc<Lineage>, CallError> {
-    ask(&node.extra_events, ExtraEvent::Lineage).await.ok_or(CallError::Stopping)
+    ask(&node.inbox, EntriesEvent::Lineage).await.ok_or(CallError::Stopping)
 }
 
 /// The leader itself writes the entry, so that it tries until that works.
@@ -30,7 +30,7 @@ pub(super) async fn note_look(
     }
 
     let note = note.map(|it| Box::new(Succession { id: safe(&it.id), user: safe(&it.user), ..it }));
-    let sent = node.extra_events.send(ExtraEvent::Looked(note)).await;
+    let sent = node.inbox.send(EntriesEvent::Looked(note)).await;
     sent.map_err(|_closed| CallError::Stopping)?;
     known(node).await
 }

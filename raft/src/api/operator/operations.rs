@@ -25,7 +25,7 @@ use crate::peer::leaving::{LEAVE_REQUEST_INTERVAL, REFUSAL_FINAL_AFTER, stopping
 use crate::peer::peer_contract::{Forward, ForwardResponse, LeaveAnswer};
 use crate::pipeline::StageError;
 use crate::pipeline::ask;
-use crate::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
+use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::leadership_transfer::TransferOutcome;
 use crate::snapshots::storage::StoredSnapshot;
 
@@ -122,8 +122,8 @@ impl OperatorServer {
         is_forced: bool,
     ) -> Result<(), OperationError> {
         while Instant::now() < due {
-            let event = |reply| ExtraEvent::Remove { node, is_forced, reply };
-            match ask(&self.shared.extra_events, event).await.ok_or_else(stopping)? {
+            let event = |reply| EntriesEvent::Remove { node, is_forced, reply };
+            match ask(&self.shared.inbox, event).await.ok_or_else(stopping)? {
                 Ok(LeaveAnswer::Out { .. }) => return Ok(()),
                 Ok(LeaveAnswer::Pending) => sleep(LEAVE_REQUEST_INTERVAL).await,
                 Ok(LeaveAnswer::Refused { reason }) => {

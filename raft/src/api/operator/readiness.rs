@@ -7,20 +7,20 @@
 //! leader watches its commit index and what each voter stores, and greetings carry its verdict.
 
 use std::fmt::Write;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use protocol::client::NodeStatus;
 use protocol::client::health::Health;
-use protocol::client::{NO_ROOM, NodeStatus};
 use protocol::compat::MachineState;
-use protocol::internal::brakes::Brakes;
+use protocol::tables::brakes::Brakes;
+use protocol::tables::rejection::Rejection;
 use protocol::wall_clock_ms;
 
 use super::error::CallError;
 use super::{OperatorServer, brakes, functions, lineage, restored};
 use crate::pipeline::ask;
-use crate::pipeline::digest_entries::{Condition, ExtraEvent, Verdicts};
+use crate::pipeline::digest_entries::{Condition, EntriesEvent, Verdicts};
 
 /// Longest time for a write to the log.
 const MAX_LOG_STALL: Duration = Duration::from_secs(2);
@@ -74,7 +74,7 @@ impl OperatorServer {
         if warnings.is_empty() {
             return warnings;
         }
-        let step = ask(&self.shared.extra_events, ExtraEvent::ClockStep).await.flatten();
+        let step = ask(&self.shared.inbox, EntriesEvent::ClockStep).await.flatten();
         step.map_or(warnings, |step| vec![step])
     }
 
@@ -85,12 +85,12 @@ impl OperatorServer {
         if !readiness.is_ready_without_quota {
             return Ok(readiness.health.failure);
         }
-        let machine = Arc::clone(&self.shared.commits.borrow().machine);
-        if !MachineState::of(&machine).runs() {
-            return Ok(Some(format!("state-machine: {machine}")));
+        let commits = self.shared.commits.borrow().clone();
+        if !commits.is_attached() {
+            return Ok(Some(format!("state-machine: {}", commits.machine)));
         }
         let obstacle =
-            ask(&self.shared.extra_events, ExtraEvent::Rollout).await.ok_or(CallError::Stopping)?;
+            ask(&self.shared.inbox, EntriesEvent::Rollout).await.ok_or(CallError::Stopping)?;
         // A failed trial quotes the command of another client, and its answers.
         let hidden = |_| "the rollout must wait. This client may not read the reason".to_owned();
         Ok(if self.server.may_see_quotes() { obstacle } else { obstacle.map(hidden) })
@@ -120,7 +120,7 @@ impl OperatorServer {
             checks.push(Check::needed("fence", Some(fence.reason())));
         }
         if let Some(reason) = &condition.no_room {
-            checks.push(Check::needed("room", Some(format!("{NO_ROOM}{reason}"))));
+            checks.push(Check::needed("room", Some(Rejection::NoRoom(reason.into()).to_string())));
         }
         let mut warnings = self.clock_warnings(&condition).await;
         let is_new =
@@ -152,9 +152,9 @@ impl OperatorServer {
         warnings.extend([split, rebuilt, &condition.skipped].into_iter().flatten().cloned());
         warnings.extend(condition.effects.iter().flat_map(|effects| effects.warnings.clone()));
         warnings.extend(reports.results.borrow().warning.clone());
-        let snapshot = metrics.snapshot_failure.borrow().clone();
+        let snapshot = reports.snapshot_failure.borrow().clone();
         warnings.extend(snapshot.map(|reason| format!("the last snapshot failed: {reason}")));
-        if let seconds @ SLOW_SNAPSHOT_S.. = metrics.snapshot_running_s.load(Ordering::Relaxed) {
+        if let seconds @ SLOW_SNAPSHOT_S.. = reports.snapshot_running_s.load(Ordering::Relaxed) {
             warnings.push(format!("a snapshot has been running for {seconds} s"));
         }
         if !self.server.may_see_quotes() {

@@ -8,10 +8,10 @@ use protocol::client::operator::{Described, OperatorService, Plea, Request};
 use protocol::client::{MAX_COMMAND_BYTES, Outcome};
 use protocol::compat::Worded;
 use protocol::etcd::inquiry::{HISTORY_MIB, Retention};
-use protocol::internal::edits::Edit;
 use protocol::machine::KV_TYPE;
 use protocol::machine::agenda::Event;
-use protocol::machine::tables::Refusal;
+use protocol::tables::Refusal;
+use protocol::tables::edits::Edit;
 use protocol::token::Role;
 use serde_json::{Value, json};
 use tarpc::context::Context;
@@ -25,7 +25,7 @@ use crate::command::Kind;
 use crate::consensus::{Entry, NodeId};
 use crate::pipeline::ask;
 use crate::pipeline::digest_commits::CommitsStatus;
-use crate::pipeline::digest_entries::ExtraEvent;
+use crate::pipeline::digest_entries::EntriesEvent;
 use crate::shown;
 
 impl OperatorService for OperatorServer {
@@ -71,10 +71,12 @@ impl OperatorServer {
             Request::Plea { node, plea } => json!(self.hear_plea(due, NodeId(node), plea).await?),
             Request::Recompute { unchecked } => {
                 self.note_operation("accepting the results of a replay").await;
-                let event =
-                    if unchecked { ExtraEvent::RecomputeUnchecked } else { ExtraEvent::Recompute };
-                let waited =
-                    ask(&self.shared.extra_events, event).await.ok_or(CallError::Stopping)?;
+                let event = if unchecked {
+                    EntriesEvent::RecomputeUnchecked
+                } else {
+                    EntriesEvent::Recompute
+                };
+                let waited = ask(&self.shared.inbox, event).await.ok_or(CallError::Stopping)?;
                 if waited {
                     tracing::warn!(
                         client = self.server.who(),
@@ -131,7 +133,7 @@ impl OperatorServer {
             }
             self.snapshot_now(due).await?;
         }
-        let sent = self.shared.extra_events.send(ExtraEvent::Plea(node, plea)).await;
+        let sent = self.shared.inbox.send(EntriesEvent::Plea(node, plea)).await;
         sent.map_err(|_closed| CallError::Stopping)
     }
 

@@ -5,13 +5,13 @@ use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::path::Path;
 
 use protocol::client::effects::EffectsAnswer;
-use protocol::internal::later_effects::{FILE, LaterEffect};
+use protocol::tables::later_effects::{FILE, LaterEffect};
 use protocol::task::spawn_blocking;
 
 use super::error::CallError;
 use crate::api::handles::Handles;
 use crate::pipeline::ask;
-use crate::pipeline::digest_entries::ExtraEvent;
+use crate::pipeline::digest_entries::EntriesEvent;
 
 /// An answer takes no further effect from this size on (1 MiB).
 const PART_BYTES: u64 = 1 << 20;
@@ -47,8 +47,8 @@ pub(super) async fn release(
     id: String,
     client: &str,
 ) -> Result<EffectsAnswer, CallError> {
-    let event = |reply| ExtraEvent::ReleaseEffect(id.clone(), reply);
-    let answer = ask(&node.extra_events, event).await.ok_or(CallError::Stopping)?;
+    let event = |reply| EntriesEvent::ReleaseEffect(id.clone(), reply);
+    let answer = ask(&node.inbox, event).await.ok_or(CallError::Stopping)?;
     let answer = answer.map_err(CallError::Refused)?;
     tracing::info!(client, id, "an operator has released an effect");
     Ok(answer)

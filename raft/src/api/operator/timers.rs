@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use protocol::client::operator::Timers;
-use protocol::compat::Capabilities;
+use protocol::machine::Capabilities;
 use protocol::machine::agenda::Event;
 use protocol::machine::timers::{MAX_EVENTS, Selection};
 use protocol::wire::MAX_DEADLINE;
@@ -14,7 +14,7 @@ use super::OperatorServer;
 use super::error::CallError;
 use crate::command::Kind;
 use crate::consensus::Index;
-use crate::pipeline::digest_entries::ExtraEvent;
+use crate::pipeline::digest_entries::EntriesEvent;
 
 /// Shortest and longest pause between two listings.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
@@ -52,14 +52,14 @@ fn check(can: Capabilities) -> Result<(), Declined> {
         return Err(Declined::Store);
     }
     can.has_agenda.then_some(()).ok_or(Declined::NoTimers)?;
-    (can.keeps_failed_work && can.takes_timers_call).then_some(()).ok_or(Declined::Released)
+    can.keeps_failed_work.then_some(()).ok_or(Declined::Released)
 }
 
 impl OperatorServer {
     /// Tells the controller what has failed, whenever the state may have changed. All nodes do
     /// that, so a new leader warns at once.
     pub(crate) async fn watch_failed_work(self) {
-        let controller = &self.shared.extra_events;
+        let controller = &self.shared.inbox;
         let (mut commits, mut seen) = (self.shared.commits.clone(), None);
         loop {
             let status = commits.borrow_and_update().clone();
@@ -77,7 +77,7 @@ impl OperatorServer {
                 took = began.elapsed();
                 if let Some(listing) = news {
                     seen = now;
-                    drop(controller.send(ExtraEvent::FailedWork(listing.map(Box::new))).await);
+                    drop(controller.send(EntriesEvent::FailedWork(listing.map(Box::new))).await);
                 }
             } else if commits.changed().await.is_err() {
                 // The process stops.

@@ -29,8 +29,8 @@ use super::stopping::UntilStopping;
 use crate::api::calls::{ClientServer, stopping};
 use crate::api::limits::Rest;
 use crate::command::Kind;
-use crate::counters::Ticket;
 use crate::intake::Place;
+use crate::observe::counters::Ticket;
 use crate::pipeline::backlog::SMALL_BYTES;
 use crate::pipeline::{StageError, SubmitOutcome};
 
@@ -138,7 +138,7 @@ impl<'a> Calls<'a> {
                             request.clone(),
                         ) =>
                 {
-                    let waits = self.server.shared.metrics.requests_waiting.issue();
+                    let waits = self.server.shared.reports.requests_waiting.issue();
                     self.direct.push(Direct {
                         id,
                         began: now,
@@ -237,7 +237,7 @@ mod tests {
     use tokio::sync::{mpsc, watch};
 
     use super::*;
-    use crate::api::handles::{Handles, Shared};
+    use crate::api::handles::Handles;
     use crate::consensus::Index;
     use crate::pipeline::digest_entries::{EntriesEvent, Submission};
     use crate::pipeline::machine_link::KnownMachine;
@@ -246,15 +246,15 @@ mod tests {
 
     /// Returns the server of a leader with this state machine, and what its first stage gets.
     fn leader(machine: &str) -> (tempfile::TempDir, ClientServer, mpsc::Receiver<EntriesEvent>) {
-        let (dir, shared, _) = Shared::for_tests();
+        let (dir, shared, _) = Handles::for_tests();
         let (inbox, events) = mpsc::channel(2 * MAX_REQUESTS_PER_CONNECTION);
         let mut known = KnownMachine::default();
         (known.name, known.validate_from_bytes) = (Some(machine.to_owned()), Some(10));
         let (machine, leader) = (watch::channel(known).1, watch::channel(Some(shared.node.id)).1);
         // A closed channel would mean that the node stops.
         let committed = Box::leak(Box::new(watch::Sender::new(Index(0)))).subscribe();
-        let shared = Shared { inbox, machine, leader, committed, ..shared };
-        (dir, ClientServer::of_connection(Handles::without_pipeline(shared)), events)
+        let shared = Handles { inbox, machine, leader, committed, ..shared };
+        (dir, ClientServer::of_connection(Arc::new(shared)), events)
     }
 
     fn command(id: u64, bytes: usize) -> Call {

@@ -13,7 +13,7 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::{mpsc, watch};
 
 use super::*;
-use crate::api::handles::Shared;
+use crate::api::handles::Handles;
 use crate::consensus::Index;
 use crate::peer::forward;
 use crate::peer::peer_contract::{Answers, Forward, PeerService};
@@ -23,7 +23,7 @@ const CLUSTER: u128 = 9;
 const PEER: u64 = 7;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-fn hello(shared: &Shared, boot: u64) -> Hello {
+fn hello(shared: &Handles, boot: u64) -> Hello {
     Hello::new(Service::Peer, CLUSTER, PEER, boot).expecting(shared.node.id.0)
 }
 
@@ -34,17 +34,17 @@ async fn listen() -> (Listener, Endpoint) {
 }
 
 /// Serves a port for one client, and two connections without a hello.
-async fn serve(shared: &Shared) -> Endpoint {
+async fn serve(shared: &Handles) -> Endpoint {
     let (listener, endpoint) = listen().await;
     let limits = ConnectionLimits { clients: 1, http: 1, unauthenticated: 2 };
-    tokio::spawn(run(listener, Handles::without_pipeline(shared.clone()), limits));
+    tokio::spawn(run(listener, Arc::new(shared.clone()), limits));
     endpoint
 }
 
 #[test]
 fn refused_peer_blocks_no_real_peer() {
-    let (_dir, shared, _events) = Shared::for_tests();
-    let server = Server::new(Handles::without_pipeline(shared.clone()), 1);
+    let (_dir, shared, _events) = Handles::for_tests();
+    let server = Server::new(Arc::new(shared.clone()), 1);
     let newest = hello(&shared, u64::MAX);
     for (refused, expected) in [
         (Hello { cluster: 0, ..newest }, HelloRefusal::ForeignCluster),
@@ -61,9 +61,9 @@ fn refused_peer_blocks_no_real_peer() {
 
 #[test]
 fn peer_of_another_cluster_blocks_no_real_peer() {
-    let (_dir, shared, _events) = Shared::for_tests();
+    let (_dir, shared, _events) = Handles::for_tests();
     shared.node.adopt_cluster(CLUSTER).unwrap();
-    let server = Server::new(Handles::without_pipeline(shared.clone()), 1);
+    let server = Server::new(Arc::new(shared.clone()), 1);
     let foreign = Hello { cluster: CLUSTER + 1, ..hello(&shared, u64::MAX) };
     assert_eq!(server.admit(&foreign).unwrap_err(), HelloRefusal::ForeignCluster);
     assert!(server.admit(&hello(&shared, 1)).is_ok());
@@ -71,7 +71,7 @@ fn peer_of_another_cluster_blocks_no_real_peer() {
 
 #[tokio::test]
 async fn refused_peer_reveals_its_cluster() {
-    let (_dir, shared, _events) = Shared::for_tests();
+    let (_dir, shared, _events) = Handles::for_tests();
     let (endpoint, node) = (serve(&shared).await, &shared.node);
     let wrong_node = hello(&shared, 1).expecting(node.id.0 ^ 1);
     let refused = contract::connect(&endpoint, &node.credentials(), wrong_node, TIMEOUT).await;
@@ -82,7 +82,7 @@ async fn refused_peer_reveals_its_cluster() {
 
 #[tokio::test]
 async fn connections_without_hello_are_limited() {
-    let (_dir, shared, _events) = Shared::for_tests();
+    let (_dir, shared, _events) = Handles::for_tests();
     let endpoint = serve(&shared).await;
     let silent = || async { endpoint.connect(None, TIMEOUT).await.unwrap() };
     let (mut oldest, mut second, _third) = (silent().await, silent().await, silent().await);
@@ -95,7 +95,7 @@ async fn connections_without_hello_are_limited() {
 
 #[tokio::test]
 async fn peer_without_cluster_key_is_refused() {
-    let (_dir, shared, _events) = Shared::for_tests();
+    let (_dir, shared, _events) = Handles::for_tests();
     let (endpoint, node) = (serve(&shared).await, &shared.node);
     let hello = hello(&shared, u64::MAX);
     let foreign = Credentials::from_keys(&ClusterKeys::random());
@@ -113,7 +113,7 @@ async fn peer_without_cluster_key_is_refused() {
 
 #[tokio::test]
 async fn client_that_stops_reading_is_disconnected() {
-    let (_dir, shared, mut events) = Shared::for_tests();
+    let (_dir, shared, mut events) = Handles::for_tests();
     let (listener, endpoint) = listen().await;
     let (client, io) = tokio::join!(endpoint.connect(None, TIMEOUT), listener.accept());
     let mut client = wire::client_transport::<_, ClientServiceResponse>(client.unwrap());
@@ -132,8 +132,7 @@ async fn client_that_stops_reading_is_disconnected() {
         }
     };
     let (_not_stopping, committed) = watch::channel(Index(0));
-    let server =
-        ClientServer::of_connection(Handles::without_pipeline(Shared { committed, ..shared }));
+    let server = ClientServer::of_connection(Arc::new(Handles { committed, ..shared }));
     let hello = Hello::new(Service::Client, 0, 0, 0);
     let serving = async {
         tokio::select! {
@@ -147,7 +146,7 @@ async fn client_that_stops_reading_is_disconnected() {
 
 #[tokio::test]
 async fn peers_can_connect_when_the_client_limit_is_reached() {
-    let (_dir, shared, _events) = Shared::for_tests();
+    let (_dir, shared, _events) = Handles::for_tests();
     shared.node.adopt_cluster(CLUSTER).unwrap();
     let endpoint = serve(&shared).await;
     let _first = client::connect(&endpoint, None, 0, TIMEOUT).await.unwrap();
@@ -163,7 +162,7 @@ async fn peers_can_connect_when_the_client_limit_is_reached() {
 
 #[tokio::test]
 async fn refusal_of_a_token_names_expiry_and_clocks() {
-    let (_dir, shared, _events) = Shared::for_tests();
+    let (_dir, shared, _events) = Handles::for_tests();
     let endpoint = serve(&shared).await;
     let token = Token::new(&shared.node.keys(), Role::Write, Duration::ZERO, &[]);
     let credentials = Credentials::from_token(&token);
@@ -175,7 +174,7 @@ async fn refusal_of_a_token_names_expiry_and_clocks() {
 
 #[tokio::test]
 async fn connections_end_when_their_token_expires() {
-    let (_dir, shared, _events) = Shared::for_tests();
+    let (_dir, shared, _events) = Handles::for_tests();
     let token = Token::new(&shared.node.keys(), Role::Read, Duration::from_secs(3), &[]);
     let credentials = Some(&Credentials::from_token(&token));
     let single = client::connect(&serve(&shared).await, credentials, 0, TIMEOUT).await.unwrap();
@@ -211,8 +210,8 @@ fn submission(events: &mut mpsc::Receiver<EntriesEvent>) -> Submission {
 
 #[tokio::test]
 async fn forwarded_request_respects_the_request_timeout() {
-    let (_dir, shared, mut events) = Shared::for_tests();
-    let peer = PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER));
+    let (_dir, shared, mut events) = Handles::for_tests();
+    let peer = PeerServer::new(Arc::new(shared), NodeId(PEER));
     let mut answer = pin!(peer.forward(tarpc::context::current(), vec![slow()]));
     assert!(poll_immediate(&mut answer).await.is_none());
     let timeout_ticks = submission(&mut events).timeout_ticks;
@@ -221,8 +220,8 @@ async fn forwarded_request_respects_the_request_timeout() {
 
 #[tokio::test]
 async fn reads_forwarded_by_a_peer_have_a_limited_backlog() {
-    let (_dir, shared, mut events) = Shared::for_tests();
-    let peer = PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER));
+    let (_dir, shared, mut events) = Handles::for_tests();
+    let peer = PeerServer::new(Arc::new(shared), NodeId(PEER));
     let mut answer = pin!(peer.forward(tarpc::context::current(), vec![read(0)]));
     assert!(poll_immediate(&mut answer).await.is_none());
     let EntriesEvent::Query { backlog, .. } = events.try_recv().unwrap() else {
@@ -235,16 +234,14 @@ async fn reads_forwarded_by_a_peer_have_a_limited_backlog() {
 /// Found by review: a follower that hung kept the places of the leader.
 #[tokio::test]
 async fn forwarded_request_ends_although_its_peer_never_asks_again() {
-    let (_dir, shared, mut events) = Shared::for_tests();
-    let (metrics, peer) = (
-        Arc::clone(&shared.metrics),
-        PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER)),
-    );
+    let (_dir, shared, mut events) = Handles::for_tests();
+    let (metrics, peer) =
+        (Arc::clone(&shared.metrics), PeerServer::new(Arc::new(shared), NodeId(PEER)));
     let first = peer.clone().forward(tarpc::context::current(), vec![slow(), quick()]).await;
-    assert!(first.rest.is_some() && metrics.requests_waiting.outstanding() == 1);
+    assert!(first.rest.is_some() && reports.requests_waiting.outstanding() == 1);
     drop(submission(&mut events));
     let ended = async {
-        while metrics.requests_waiting.outstanding() > 0 {
+        while reports.requests_waiting.outstanding() > 0 {
             tokio::task::yield_now().await;
         }
     };
@@ -256,8 +253,8 @@ async fn forwarded_request_ends_although_its_peer_never_asks_again() {
 
 #[tokio::test]
 async fn sluggish_request_does_not_delay_its_batch() {
-    let (_dir, shared, mut events) = Shared::for_tests();
-    let peer = PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER));
+    let (_dir, shared, mut events) = Handles::for_tests();
+    let peer = PeerServer::new(Arc::new(shared), NodeId(PEER));
     let context = tarpc::context::current();
     let first = peer.clone().forward(context, vec![slow(), quick(), quick()]).await;
     assert!(matches!(first.outcomes[..], [(1, _), (2, _)]), "{first:?}");
@@ -271,8 +268,8 @@ async fn sluggish_request_does_not_delay_its_batch() {
 
 #[tokio::test]
 async fn too_long_batch_is_not_executed() {
-    let (_dir, shared, mut events) = Shared::for_tests();
-    let peer = PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER));
+    let (_dir, shared, mut events) = Handles::for_tests();
+    let peer = PeerServer::new(Arc::new(shared), NodeId(PEER));
     let batch = vec![(Forward::Leave, 1_000); forward::BATCH_ITEMS + 1];
     let answer = pin!(peer.forward(tarpc::context::current(), batch));
     assert_eq!(poll_immediate(answer).await, Some(Answers::default()));
@@ -281,8 +278,8 @@ async fn too_long_batch_is_not_executed() {
 
 #[tokio::test]
 async fn parked_requests_are_dropped_with_their_connection() {
-    let (_dir, shared, mut events) = Shared::for_tests();
-    let peer = PeerServer::new(Handles::without_pipeline(shared), NodeId(PEER));
+    let (_dir, shared, mut events) = Handles::for_tests();
+    let peer = PeerServer::new(Arc::new(shared), NodeId(PEER));
     let first = peer.clone().forward(tarpc::context::current(), vec![slow(), quick()]).await;
     assert!(first.rest.is_some(), "one has no answer yet");
     let mut submission = submission(&mut events);

@@ -12,7 +12,7 @@ use super::{Source, StoreClient, StoreError};
 use crate::chores::next_round;
 use crate::command::Kind;
 use crate::consensus::Index;
-use crate::reports::HistoryReport;
+use crate::observe::reports::HistoryReport;
 
 const PAUSE: Duration = Duration::from_millis(250);
 /// A revision that a client has missed is shown for this long.

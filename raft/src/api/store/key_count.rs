@@ -10,7 +10,7 @@ use protocol::client::{Outcome, QueryError};
 use protocol::kv::command::Command;
 use protocol::kv::list::{Range, decode_list};
 use protocol::machine::KV_TYPE;
-use protocol::machine::tables::SIZE_QUERY;
+use protocol::tables::SIZE_QUERY;
 use tokio::time::sleep;
 
 use super::StoreClient;
@@ -56,8 +56,11 @@ impl StoreClient<'_> {
             return None;
         }
         let due = Instant::now() + self.shared.request_timeout;
-        let answer =
-            self.server.read_own_copy(due, &SIZE_QUERY.into(), false, Index(0)).await.ok()?;
+        let answer = self
+            .server
+            .read_own_copy(due, &SIZE_QUERY.into(), false, Index(0), false)
+            .await
+            .ok()?;
         let Outcome::Done(bytes) = answer.outcome else { return None };
         str::from_utf8(&bytes).ok()?.parse().ok()
     }
@@ -67,7 +70,7 @@ impl StoreClient<'_> {
         loop {
             let query = Command::List(range.clone()).encode().ok()?;
             let due = Instant::now() + self.shared.request_timeout;
-            let answer = match self.server.read_own_copy(due, &query, true, Index(0)).await {
+            let answer = match self.server.read_own_copy(due, &query, true, Index(0), false).await {
                 Err(StageError::Final(QueryError::Busy)) => {
                     sleep(self.shared.tick).await;
                     continue;

@@ -150,7 +150,7 @@ impl<'a> StoreClient<'a> {
             after
         };
         let due = self.server.due_from(Instant::now(), deadline);
-        match Box::pin(self.server.read_own_copy(due, query, true, after)).await {
+        match Box::pin(self.server.read_own_copy(due, query, true, after, false)).await {
             Ok(answer) => answer_of(answer.outcome),
             Err(StageError::Final(error)) => Err(error.into()),
             Err(StageError::NotLeader { .. } | StageError::NotReady) => {
@@ -193,7 +193,7 @@ impl<'a> StoreClient<'a> {
     }
 
     fn is_copy_behind(&self) -> bool {
-        let acknowledged = self.shared.metrics.acknowledged_index.load(Ordering::Relaxed);
+        let acknowledged = self.shared.reports.acknowledged_index.load(Ordering::Relaxed);
         let told = self.shared.reports.told_revision.load(Ordering::Relaxed);
         let commits = self.shared.commits.borrow();
         // What this node has told before its start, it does not know.

@@ -188,7 +188,7 @@ mod tests {
     use tokio::sync::{mpsc, watch};
 
     use super::*;
-    use crate::api::handles::{Handles, Shared};
+    use crate::api::handles::Handles;
     use crate::pipeline::digest_entries::EntriesEvent;
 
     /// Answers like a node that reaches no leader, and whose store lacks the history at the second and third read.
@@ -208,9 +208,9 @@ mod tests {
     /// Found by a test that kills the leader right after it has created a watch at a follower.
     #[tokio::test]
     async fn watch_waits_for_a_store_that_is_behind_and_needs_no_leader() {
-        let (_directory, shared, events) = Shared::for_tests();
+        let (_directory, shared, events) = Handles::for_tests();
         let (_is_running, committed) = watch::channel(Index(8));
-        let server = ClientServer::new(Handles::without_pipeline(Shared { committed, ..shared }));
+        let server = ClientServer::new(Arc::new(Handles { committed, ..shared }));
         let pair = KeyValue { key: "a".into(), mod_revision: 8, ..KeyValue::default() };
         let changes = vec![Event { kv: Some(pair), ..Event::default() }];
         let part = HistoryPart {

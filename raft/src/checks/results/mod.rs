@@ -15,7 +15,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use protocol::machine::CommandResult;
-use protocol::machine::calls::Trace;
+use protocol::machine::Trace;
 use protocol::machine::surroundings::Surroundings;
 
 use self::doubt::Doubt;

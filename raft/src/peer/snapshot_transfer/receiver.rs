@@ -8,8 +8,8 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinError;
 
 use crate::consensus::{NodeId, Term, check_snapshot};
-use crate::counters::Metrics;
 use crate::membership::node::Node;
+use crate::observe::counters::Metrics;
 use crate::peer::peer_contract::{SnapshotOffer, SnapshotPiece, SnapshotRefusal};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::local_snapshots::LocalSnapshots;

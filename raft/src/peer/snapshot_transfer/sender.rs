@@ -15,9 +15,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::backoff::Backoff;
 use crate::consensus::{Envelope, LogId, Message, NodeId, Term, Token};
-use crate::counters::Metrics;
 use crate::deadline;
 use crate::membership::node::Node;
+use crate::observe::counters::Metrics;
 use crate::peer::peer_contract::{
     InstallReply, InstallSnapshot, PeerServiceClient, SnapshotOffer, SnapshotPiece, SnapshotRefusal,
 };
@@ -340,7 +340,7 @@ async fn blocking<T: Send + 'static>(
 mod tests {
     use super::super::tests::take;
     use super::*;
-    use crate::api::handles::Shared;
+    use crate::api::handles::Handles;
     use crate::consensus::Index;
 
     #[tokio::test]
@@ -352,7 +352,7 @@ mod tests {
 
     #[tokio::test]
     async fn transfer_of_a_newer_snapshot_is_not_restarted() {
-        let (_dir, shared, _events) = Shared::for_tests();
+        let (_dir, shared, _events) = Handles::for_tests();
         let local_snapshots = shared.receiver.local_snapshots().clone();
         take(local_snapshots.store(), 20);
         let mut senders = Senders::new(SendersContext {

@@ -17,12 +17,12 @@
 
 use std::sync::Arc;
 
-use protocol::compat::Capabilities;
-use protocol::internal::orders::Order;
+use protocol::machine::Capabilities;
+use protocol::machine::failure::tables_go_on;
 
 use super::DigestCommits;
 use super::answers::outcome;
-use super::events::{ATTACHED, LinkCall, MachineTask};
+use super::events::{ATTACHED, DetachCause, MachineTask};
 use super::pace::Pace;
 use crate::consensus::{Index, LogId, SnapshotMeta};
 use crate::pipeline::execution::Resolved;
@@ -30,7 +30,7 @@ use crate::pipeline::execution::Resolved;
 #[derive(Debug)]
 pub(super) enum Machine {
     /// Not connected.
-    Detached,
+    Detached(DetachCause),
     /// Connected. The first stage must compare it with the log.
     Attaching {
         /// Its last applied entry.
@@ -64,8 +64,8 @@ impl DigestCommits {
         }
         self.next = applied.index.min(self.sessions.last_index()).next();
         self.machine = Machine::Attached;
-        self.reason =
-            self.execution.lacks_program().cloned().unwrap_or_else(|| Arc::from(ATTACHED));
+        let without_program = self.execution.lacks_program().map(|it| tables_go_on(it).into());
+        self.reason = without_program.unwrap_or_else(|| Arc::from(ATTACHED));
         self.checks.broken_entry.note_fed();
         self.checks.results.begin(self.applied.index.max(self.switching.saved), applied.index);
         self.switching.has_withheld = false;
@@ -91,24 +91,21 @@ impl DigestCommits {
     pub fn restore(&mut self, snapshot: SnapshotMeta) {
         self.machine = Machine::Restoring { since: self.now };
         self.reason = Arc::from(format!("restoring the snapshot at index {}", snapshot.last.index));
-        if self.switching.only_repeats(&self.sessions) {
-            let order = Order::Level(self.sessions.level().into());
-            self.calls.push_back(LinkCall::Order(self.attachment, order));
-        }
-        self.call(MachineTask::Restore(snapshot));
+        let level = self.switching.only_repeats(&self.sessions).then(|| self.sessions.level());
+        self.call(MachineTask::Restore(snapshot, level));
     }
 
     /// Disconnects a state machine that must not be used. The reason is for operators.
     pub fn refuse(&mut self, reason: &str) {
         self.call(MachineTask::Refuse(reason.to_owned()));
-        self.detach(reason);
+        self.detach(DetachCause::Other, reason);
     }
 
     /// Disconnects a state machine of another type than that of the cluster, or whose state
     /// differs, or on a node that is too old for the log. It would give other results.
     pub(super) fn refuse_wrong_machine(&mut self) {
         let (cluster, ours) = (self.sessions.machine(), &self.machine_name);
-        if matches!(self.machine, Machine::Detached) {
+        if matches!(self.machine, Machine::Detached(_)) {
             return;
         }
         let difference = || self.checks.checksums.difference.as_deref().map(str::to_owned);
@@ -153,8 +150,8 @@ impl DigestCommits {
         }
     }
 
-    pub(super) fn detach(&mut self, reason: &str) {
-        self.machine = Machine::Detached;
+    pub(super) fn detach(&mut self, cause: DetachCause, reason: &str) {
+        self.machine = Machine::Detached(cause);
         self.reason = Arc::from(reason);
         self.execution.note_detached();
         self.batches.abandon();

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
 use protocol::machine::MAX_APPLIES_IN_FLIGHT;
-use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, EntryKind};
+use protocol::machine::entries::{EntryBatch, EntryBatchBuilder, EntryHeader, EntryKind};
 
 use super::pace::Pace;
 use crate::consensus::{Index, LogId};
@@ -88,26 +88,31 @@ impl Batches {
     }
 
     /// Returns the next batch and its indexes, unless too many are in flight. A batch ends at
-    /// `stop`, and before `held` or another level.
+    /// `stop`, and before `held` or an entry with other rules.
     pub(super) fn next_batch(
         &mut self,
         now: u64,
         stop: Option<Index>,
         held: Option<Index>,
-    ) -> Option<(RangeInclusive<Index>, EntryBlob)> {
-        let (first, level) = self.unsent.front().map(|entry| (entry.id.index, entry.level))?;
+    ) -> Option<(RangeInclusive<Index>, EntryBatch)> {
+        let &Prepared { id: LogId { index: first, .. }, level, is_keeping, .. } =
+            self.unsent.front()?;
         if self.in_flight.len() >= MAX_APPLIES_IN_FLIGHT || held.is_some_and(|held| held <= first) {
             return None;
         }
         let expected = self.unsent.len().min(self.pace.commands());
         let bytes = self.unsent_bytes / self.unsent.len() * expected;
-        let mut blob = EntryBlobBuilder::with_capacity(bytes.min(BATCH_BYTES));
+        let mut blob = EntryBatchBuilder::with_capacity(bytes.min(BATCH_BYTES));
         blob.name_level(level);
+        if is_keeping {
+            blob.keep_failed_work();
+        }
         let mut batch = Vec::with_capacity(expected);
         let (mut commands, mut private, mut session) = (0, 0, 0);
         while blob.len_bytes() < BATCH_BYTES
             && commands < self.pace.commands()
-            && let Some(entry) = self.unsent.pop_front_if(|entry| entry.level == level)
+            && let Some(entry) =
+                self.unsent.pop_front_if(|it| (it.level, it.is_keeping) == (level, is_keeping))
         {
             self.unsent_bytes -= weight_bytes(&entry);
             // An event can take as long as a command.
@@ -117,9 +122,6 @@ impl Batches {
             if private != entry.header.session {
                 private = entry.header.session;
                 session = public_session_id(private);
-            }
-            if entry.is_keeping {
-                blob.mark_keeping();
             }
             if let Some(name) = &entry.caller {
                 blob.name_caller(name);

@@ -3,25 +3,90 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use protocol::compat::{MachineState, Worded};
-use protocol::internal::orders::{Answer, Order};
-use protocol::internal::queues::Queues;
-use protocol::machine::CommandResult;
+use protocol::client::QueryError;
+use protocol::compat::Worded;
+use protocol::level::Level;
 use protocol::machine::agenda::{Report, Review};
-use protocol::machine::calls::Trace;
-use protocol::machine::entries::EntryBlob;
-use protocol::machine::surroundings::Surroundings;
+use protocol::machine::entries::EntryBatch;
+use protocol::machine::versions::Version;
+use protocol::machine::{Applied, CommandResult, Info};
+use protocol::tables::execution::{FailedMigration, Ran, Repeated, Repetition, RunRequest};
 
-use super::super::Reply;
-use super::Versions;
-use crate::consensus::{Index, LogId, SnapshotMeta};
+use super::super::{Reply, StageError};
+use super::{Raised, Read, Versions};
+use crate::consensus::{Index, LogId, NodeId, ReadId, SnapshotMeta, Term};
+use crate::control::Confirmation;
 use crate::session::SessionTable;
 
-/// An event for this stage.
+/// What the first stage tells this one, apart from the committed entries and the snapshots.
 #[derive(Debug)]
-pub enum CommitsEvent {
+pub enum CommitsEvent<'a> {
+    // The core and the clocks.
+    /// The state of the core, before each run of this stage.
+    Core {
+        /// Its term.
+        term: Term,
+        /// Whether it is the leader of that term.
+        leads: bool,
+        /// The end of its log.
+        last: Index,
+    },
+    /// The leader, if it is another node.
+    OtherLeader(Option<NodeId>),
+    /// The cluster's time in milliseconds, for queries.
+    Time(u64),
+    /// A busy or suspended process has left out this many ticks so far.
+    MissedTicks(u64),
+
+    // Callers.
+    /// A read that is not confirmed yet, with its index if that is known. Ids must rise.
+    Read(ReadId, Read, Option<Index>),
+    /// The read may be answered by a state that includes this entry.
+    ReadConfirmed(ReadId, Index),
+    /// No quorum confirms the read.
+    ReadRefused(ReadId, StageError<QueryError>),
     /// A new snapshot needs the session table.
     Capture(Capture),
+    /// The sessions drop the results that they keep for the entries up to this one.
+    ForgetResults(Index),
+
+    // Giving up the leadership.
+    /// This node is stopping.
+    Stopping,
+    /// The callers that wait for a result must ask the next leader.
+    LeadershipMoved,
+    /// No other node can take over.
+    NoSuccessor,
+
+    // Running once.
+    /// The core has given this index to the next result entry.
+    ResultAppended(Index),
+
+    // Peers.
+    /// A peer has heard that the cluster has this level.
+    PeerLevel(Level),
+    /// The program of a peer has blamed a command for this error.
+    PeerRaised(Raised, &'a str),
+
+    // Controllers.
+    /// The controllers have run, and have seen the last report about the agenda.
+    ReportSeen,
+    /// Ask the state machine for its agenda, and start effects.
+    Review(Review),
+    /// This entry is about to be skipped, so it must not be repeated.
+    Hold(Raised),
+    /// Compare the copies soon.
+    Compare,
+    /// The state of this node differs from the others, for this reason.
+    Differs(Arc<str>),
+    /// What the comparison at this entry says about an unconfirmed state.
+    Confirmation(Index, Confirmation),
+    /// The results that differed from their marks no longer count.
+    ForgetOdd,
+    /// Whether the data directory must say that the state is doubtful.
+    WantsDoubtNoted(bool),
+    /// The data directory says so.
+    DoubtNoted,
 }
 
 /// A request for the session table.
@@ -59,40 +124,37 @@ pub enum MachineEvent {
     Attached {
         /// Number of the connection. Calls for another one are ignored.
         attachment: u64,
-        /// Its last applied entry; zeros if there is none.
-        applied: LogId,
-        /// Its type, for example `kv`.
-        name: String,
-        /// Its version. That of the key-value store names a level, that of a program its checksum.
-        version: String,
+        /// What it says about itself.
+        info: Box<Info>,
     },
     /// The state machine is disconnected, hangs or refuses this node. The link reconnects.
     Detached {
-        /// Reason, for operators.
+        /// For operators.
         reason: String,
-        /// The entry that breaks the program each time.
-        poison: Option<Index>,
+        /// For this stage.
+        cause: DetachCause,
     },
     /// The process of the state machine answers. The state machine itself may be busy.
     Alive,
     /// The state machine has applied the oldest batch in flight.
-    Applied {
-        /// One result for each entry.
-        results: Vec<CommandResult>,
-    },
-    /// The state machine has answered a query.
+    Applied(Applied),
+    /// The tables have answered [`MachineTask::Run`].
+    Ran(Ran),
+    /// The tables have answered [`MachineTask::Repeat`].
+    Repeated(Repeated),
+    /// The state machine has answered [`MachineTask::Read`].
     Answered {
-        /// Id of the query.
-        query: u64,
-        /// Its result.
-        result: CommandResult,
-    },
-    /// The state machine has answered [`MachineTask::Queries`].
-    AnsweredSome {
         /// Id of the call.
         call: u64,
         /// Results of its first queries.
         results: Vec<CommandResult>,
+    },
+    /// The tables cannot answer [`MachineTask::Read`] now.
+    Unanswered {
+        /// Id of the call.
+        call: u64,
+        /// For its caller.
+        reason: String,
     },
     /// The state machine has answered [`MachineTask::Checksum`].
     Checksum {
@@ -103,6 +165,8 @@ pub enum MachineEvent {
     },
     /// The state machine has answered [`MachineTask::Review`].
     Reviewed(Box<Report>),
+    /// An attempt at an effect of tables has ended. The next review tells how.
+    AttemptEnded,
     /// The state machine has loaded the snapshot.
     Restored {
         /// The snapshot's last entry.
@@ -110,60 +174,24 @@ pub enum MachineEvent {
     },
 }
 
-/// An event from the link, with all that belongs to it.
-#[derive(Debug)]
-pub enum LinkEvent {
-    /// From any state machine.
-    Machine(MachineEvent, Detail),
-    /// To an [`Order`].
-    Answer(Answer),
-    /// An attempt at an effect of tables has ended. The next review tells how.
-    AttemptEnded,
-}
-
-/// What the link knows beyond a [`MachineEvent`].
-#[derive(Debug)]
-pub enum Detail {
-    /// Nothing.
-    None,
-    /// With [`MachineEvent::Attached`].
-    Machine {
-        /// What the program runs on.
-        surroundings: Arc<Surroundings>,
-        /// Whether its state survives its restart.
-        is_durable: bool,
-        /// Why the program does not run, if its tables are attached without it.
-        lacks_program: Option<Arc<str>>,
-        /// What an operator must do, if its tables have run without the edition.
-        not_admitted: Option<Arc<str>>,
+/// Why no state machine is connected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DetachCause {
+    /// Its program needs some seconds to start.
+    Starting,
+    /// Its program is replaced by another version.
+    Switching,
+    /// Its program has ended. The next `attach` says why.
+    Ended,
+    /// One entry breaks it each time.
+    Poison {
+        /// That entry.
+        entry: Index,
+        /// The error, if the program has named the command as its cause.
+        blamed_error: Option<String>,
     },
-    /// With [`MachineEvent::Applied`]: what the entries have done beyond their results.
-    Traces(Vec<Trace>),
-    /// With [`MachineEvent::Reviewed`], from tables.
-    Queues(Queues),
-}
-
-impl From<MachineEvent> for LinkEvent {
-    fn from(event: MachineEvent) -> Self {
-        Self::Machine(event, Detail::None)
-    }
-}
-
-/// What the link sends to the state machine.
-#[derive(Debug, PartialEq, Eq)]
-pub enum LinkCall {
-    /// For any state machine.
-    Task(MachineCall),
-    /// For tables, with the number of their connection.
-    Order(u64, Order),
-    /// Results have begun, so the link may attach the tables without their program.
-    KeepTables,
-}
-
-impl From<MachineCall> for LinkCall {
-    fn from(call: MachineCall) -> Self {
-        Self::Task(call)
-    }
+    /// It has any other reason.
+    Other,
 }
 
 /// A call to the state machine, for one connection.
@@ -183,34 +211,38 @@ pub enum MachineTask {
         /// Index of the first entry.
         first: Index,
         /// The entries.
-        entries: EntryBlob,
+        entries: EntryBatch,
     },
-    /// Answer a query.
-    Query {
-        /// Id for the answer.
-        query: u64,
-        /// Entries up to here must be applied first.
-        read_index: Index,
-        /// The query.
-        bytes: Bytes,
-        /// The cluster's time, for a state machine with an agenda.
-        time_ms: Option<u64>,
-    },
-    /// Answer many queries. Only for a state machine that has announced it.
-    Queries {
+    /// On the leader: let the program with tables run these entries.
+    Run(RunRequest),
+    /// Let the tables execute and commit these writes.
+    Repeat(Repetition),
+    /// Tell the tables that the migrations of their version have failed.
+    GoBack(FailedMigration),
+    /// Answer queries. Only the key-value store gets more than one.
+    Read {
         /// Id for the answer.
         call: u64,
         /// Entries up to here must be applied first.
         read_index: Index,
         /// The queries.
         queries: Vec<Bytes>,
+        /// The cluster's time, for a program with an agenda.
+        time_ms: Option<u64>,
+        /// Whether tables also say what the query has read.
+        is_watched: bool,
     },
     /// Report the agenda, and start effects.
     Review(Review),
     /// Compute a checksum of the state after this entry, the last one of the batch before.
     Checksum(Index),
-    /// Load this snapshot. No batch is in flight, and none is sent before the answer.
-    Restore(SnapshotMeta),
+    /// Load this snapshot. No batch is in flight, and none is sent before the answer. Tables that only repeat writes are told
+    /// the level of the cluster.
+    Restore(SnapshotMeta, Option<Level>),
+    /// Results have begun, so the next connection may attach the tables without their program.
+    KeepTables,
+    /// Disconnect, because this version of the program must run. Connect again soon.
+    Switch(Version),
     /// Disconnect, because this state machine must not be used. Retry later. Contains the reason.
     Refuse(String),
     /// Make the state machine discard its state, because it differs from the other nodes. Then
@@ -223,7 +255,9 @@ pub enum MachineTask {
 pub struct CommitsStatus {
     /// Last applied index.
     pub applied: Index,
-    /// `attached`, or the reason why no state machine is attached.
+    /// What of the state machine is connected.
+    pub connected: Connected,
+    /// For operators: `attached`, or the reason why no state machine is attached.
     pub machine: Arc<str>,
     /// Why the state machine gets no further, if `machine` does not say so.
     pub stall: Option<Arc<str>>,
@@ -236,7 +270,19 @@ pub struct CommitsStatus {
     /// Versions of the program.
     pub versions: Versions,
     /// Level of the last entry that this stage has seen.
-    pub level: protocol::level::Level,
+    pub level: Level,
+}
+
+/// What of a state machine gets entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Connected {
+    /// None of it.
+    #[default]
+    Nothing,
+    /// Its tables, whose program does not start.
+    OnlyTables,
+    /// All of it.
+    Machine,
 }
 
 pub(super) const ATTACHED: &str = "attached";
@@ -249,13 +295,11 @@ impl CommitsStatus {
 
     /// Whether a snapshot can be taken. Tables need no program for that.
     pub(crate) fn has_state(&self) -> bool {
-        let is_alone = |reason: &str| reason.ends_with(protocol::internal::TABLES_GO_ON);
-        self.is_attached()
-            || self.machine.strip_suffix(protocol::machine::failure::RESTARTS).is_some_and(is_alone)
+        self.connected != Connected::Nothing
     }
 
     /// Whether the state machine is connected.
     pub fn is_attached(&self) -> bool {
-        MachineState::is_attached(&self.machine)
+        self.connected == Connected::Machine
     }
 }

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use protocol::client::Outcome;
-use protocol::internal::orders::{Answer, Order, Ran, Repeated, Run};
 use protocol::level::FLOOR;
 use protocol::machine::{CommandResult, PROGRAM_TYPE};
+use protocol::tables::execution::{Answer, Order, Ran, Repeated, Run};
 use tokio::sync::oneshot;
 
 use super::{DigestCommits, LinkCall, LinkEvent, MachineEvent, MachineTask, Read};

@@ -8,6 +8,8 @@
 //! A program with tables gets no commands in this way once results have begun: see [`execution`](super::execution).
 //!
 //! Whether the copy is right is not decided here, but in `checks`.
+//!
+//! No field is open to the first stage. What that tells and asks is in `first_stage`, and what the state machine says is in `link_events`.
 
 mod answers;
 mod attachment;
@@ -17,7 +19,9 @@ mod captures;
 pub(crate) mod events;
 #[cfg(test)]
 mod execution_tests;
+mod first_stage;
 mod health;
+mod link_events;
 mod pace;
 mod reads;
 mod reviews;
@@ -31,40 +35,39 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::client::log::name_of;
 use protocol::client::{Outcome, SubmitError};
-use protocol::compat::Capabilities;
-use protocol::internal::orders::Answer;
 use protocol::level::{self, Level};
-use protocol::machine::CommandResult;
+use protocol::machine::Capabilities;
 use protocol::machine::entries::EntryKind;
-use protocol::machine::tables::{Refusal, UNAVAILABLE};
+use protocol::machine::failure::tables_go_on;
 
 pub use self::batches::MAX_QUEUED_BYTES;
+pub use self::events::CommitsEvent;
 pub use self::events::{
-    Capture, CaptureRefused, CommitsEvent, CommitsStatus, MachineCall, MachineEvent, MachineTask,
+    Capture, CaptureRefused, CommitsStatus, Connected, DetachCause, MachineCall, MachineEvent,
+    MachineTask,
 };
-pub use self::events::{Detail, LinkCall, LinkEvent};
 pub use self::health::MACHINE_TIMEOUT;
-pub use self::reads::{Read, Reads};
+pub use self::reads::Read;
 pub use self::switch::Passed;
 pub use crate::control::{Findings, Raised, Versions};
 
-use self::answers::{CallerAnswer, Source, outcome};
+use self::answers::{CallerAnswer, Source};
 use self::attachment::Machine;
-use self::batches::{Batches, Sent};
+use self::batches::Batches;
 use self::callers::Callers;
 use self::captures::Captures;
 use self::health::Health;
+use self::reads::Reads;
 use self::reviews::Reviews;
 use self::stall::Unanswered;
 use self::switch::Switching;
 use super::HOUSEKEEPING_TICKS;
 use super::execution::{Execution, Situation};
 use super::levels::Levels;
-use super::pending::{LEADERSHIP_MOVED, Waiting, no_response};
+use super::pending::{Waiting, no_response};
 use crate::checks::Checks;
 use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{Entry, Index, LogId, MachineState, NodeId, Payload, Term};
-use crate::control::OwnCopy;
 use crate::old_levels;
 use crate::session::{SessionTable, Sessions};
 
@@ -75,13 +78,12 @@ const MACHINE_TIMEOUT_TICKS: u64 = 100;
 #[derive(Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct DigestCommits {
-    pub(super) sessions: Sessions,
-    /// The first stage adds what the peers say.
-    pub(super) levels: Levels,
+    sessions: Sessions,
+    levels: Levels,
     /// The entry to take next. It goes back for a state machine that lacks older entries.
     next: Index,
     /// The limits for batches and queries in flight also limit these.
-    calls: VecDeque<LinkCall>,
+    calls: VecDeque<MachineCall>,
     machine: Machine,
     /// Type of the attached state machine.
     machine_name: String,
@@ -92,22 +94,18 @@ pub struct DigestCommits {
     reason: Arc<str>,
     applied: LogId,
     batches: Batches,
-    /// The first stage appends its result entries.
-    pub(super) execution: Execution,
+    execution: Execution,
     callers: Callers,
-    /// The first stage adds reads, and tells whether a quorum confirms them.
-    pub reads: Reads,
+    reads: Reads,
     captures: Captures,
-    /// The first stage adds what the controllers and the peers have found.
-    pub(super) checks: Checks,
-    /// A controller asks for them, and takes their reports.
-    pub(super) reviews: Reviews,
+    checks: Checks,
+    reviews: Reviews,
     health: Health,
-    pub(super) switching: Switching,
+    switching: Switching,
     /// End of the log at the start. This process does not know which of these entries were applied.
-    pub(super) inherited: Index,
+    inherited: Index,
     /// Whether this node still has the indexes of the cluster that it has loaded.
-    pub(super) is_loading: bool,
+    is_loading: bool,
     /// The time of all queries, if the node only answers about the past.
     past_ms: Option<u64>,
     unanswered: Option<Unanswered>,
@@ -122,8 +120,8 @@ pub struct DigestCommits {
     now: u64,
     /// Ticks that a busy or suspended process has left out.
     missed: u64,
-    /// The cluster's time, for queries. The first stage sets it.
-    pub(super) time_ms: u64,
+    /// The cluster's time, for queries.
+    time_ms: u64,
 }
 
 impl DigestCommits {
@@ -138,7 +136,7 @@ impl DigestCommits {
             sessions,
             next: first,
             calls: VecDeque::new(),
-            machine: Machine::Detached,
+            machine: Machine::Detached(DetachCause::Other),
             machine_name: String::new(),
             can: Capabilities::default(),
             attachment: 0,
@@ -183,18 +181,8 @@ impl DigestCommits {
         Self { levels: Levels::new(known, self.sessions.level()), ..self }
     }
 
-    /// Handles all events in the queue.
-    pub fn handle(&mut self, events: &mut Vec<CommitsEvent>) {
-        for event in events.drain(..) {
-            match event {
-                CommitsEvent::Capture(capture) => self.captures.wait(capture, self.now),
-            }
-        }
-        self.refuse_wrong_machine();
-    }
-
     /// Removes the oldest call for the state machine.
-    pub fn next_link_call(&mut self) -> Option<LinkCall> {
+    pub fn next_link_call(&mut self) -> Option<MachineCall> {
         self.calls.pop_front()
     }
 
@@ -270,7 +258,7 @@ impl DigestCommits {
                 // A state machine that has such rules refuses an empty command.
                 (prepared.command, prepared.refusal) = (Bytes::new(), Some(reason));
             }
-            if let (true, Payload::Command(payload)) = (self.can.takes_callers, &entry.payload) {
+            if let (true, Payload::Command(payload)) = (self.can.has_user_code(), &entry.payload) {
                 prepared.caller = Command::caller_of(payload).and_then(name_of).map(Into::into);
             }
             prepared.is_keeping =
@@ -330,16 +318,17 @@ impl DigestCommits {
             }
         }
         if self.is_attached() && self.sessions.resolution().is_some() {
-            let go_back = self.execution.next_go_back(&self.sessions, self.running());
-            self.calls.extend(go_back.map(|order| LinkCall::Order(self.attachment, order)));
+            if let Some(failure) = self.execution.next_go_back(&self.sessions, self.running()) {
+                self.call(MachineTask::GoBack(failure));
+            }
 
             let stop = self.checks.checksums.wanted;
             if self.batches.last().is_none()
-                && let Some((order, entries)) =
+                && let Some((repetition, entries)) =
                     self.execution.next_repetition(&self.sessions, stop, self.now)
             {
                 let last = self.batches.note_sent(entries);
-                self.calls.push_back(LinkCall::Order(self.attachment, order));
+                self.call(MachineTask::Repeat(repetition));
                 if self.checks.checksums.ask(last, self.now) {
                     self.call(MachineTask::Checksum(last));
                 }
@@ -367,8 +356,9 @@ impl DigestCommits {
             && !self.checks.results.has_suspects();
         let (sessions, now) = (&self.sessions, self.now);
         let situation = Situation { sessions, leads_in, last, can_run, now, tick_ms };
-        let order = self.execution.next_run(&situation, self.applied.index, entries);
-        self.calls.extend(order.map(|it| LinkCall::Order(self.attachment, it)));
+        if let Some(request) = self.execution.next_run(&situation, self.applied.index, entries) {
+            self.call(MachineTask::Run(request));
+        }
     }
 
     /// Sets the time, in ticks.
@@ -383,19 +373,10 @@ impl DigestCommits {
         }
     }
 
-    pub(super) fn note_missed_ticks(&mut self, missed: u64) {
-        self.missed = self.missed.max(missed);
-    }
-
     /// Returns when a caller's timeout ends. Missed ticks count: they also pass for the client, which
     /// would otherwise give up before it learns that its command is committed.
     pub(super) fn deadline(&self, timeout_ticks: u64) -> u64 {
         (self.now + self.missed).saturating_add(timeout_ticks)
-    }
-
-    /// Sets the leader; `None` if this node leads or no leader is known.
-    pub fn set_other_leader(&mut self, leader: Option<NodeId>) {
-        self.other_leader = leader;
     }
 
     /// Handles a snapshot from the leader, which has replaced the log. Answers the callers of the
@@ -419,60 +400,6 @@ impl DigestCommits {
         self.check_behind_log(base);
     }
 
-    /// Returns what the controllers see of this stage.
-    pub(super) fn own_copy(&self) -> OwnCopy<'_> {
-        let is_current = self.is_attached()
-            && self.applied.index >= self.caught_up_at
-            && self.execution.lacks_program().is_none();
-        let is_reviewable = is_current && self.can.has_agenda && !self.reviews.is_open;
-        let (view, broken_entry) = (self.view(), &self.checks.broken_entry);
-        OwnCopy {
-            attached: self.is_attached().then_some(&self.machine_name),
-            applied: self.applied.index,
-            ever_applied: view.copy.ever_applied,
-            inherited: self.inherited,
-            given: self.batches.given(),
-            in_flight: self.batches.last_in_flight(),
-            is_loading: self.is_loading,
-            level: self.levels.status(),
-            logged_level: self.levels.own,
-            halt: self.levels.halt(),
-            running: self.running(),
-            versions: self.versions(),
-            poison: broken_entry.poison(&view),
-            is_poison_corrected: broken_entry.is_corrected(&view),
-            raised: broken_entry.raised(&view).filter(|(raised, _)| raised.entry > self.inherited),
-            skipped: broken_entry.last_skipped(&view),
-            is_beyond_repair: broken_entry.is_beyond_repair(&view),
-            findings: self.checks.findings(&view),
-            checks: self.checks.summary(&view, self.captures.is_waiting()),
-            compared: self.checks.checksums.newest,
-            no_checksum: self.checks.checksums.problem.as_deref(),
-            is_comparison_urgent: self.checks.checksums.is_urgent,
-            is_rested: self.checks.checksums.is_rested(self.now),
-            has_tables: self.can.has_tables,
-            not_admitted: self.execution.not_admitted().map(|step| &**step),
-            has_agenda: self.can.has_agenda,
-            reviewable: is_reviewable.then_some(self.attachment),
-            report: self.reviews.report.as_ref(),
-            agenda: self.reviews.agenda.as_ref(),
-        }
-    }
-
-    /// Whether results have not begun, although the program has tables. With `is_wary`, also if it has not said so yet.
-    pub(super) fn may_need_results(&self, is_wary: bool) -> bool {
-        let machine = &**self.sessions.machine();
-        let may_be_program =
-            machine.is_empty() || Capabilities::of_type(machine).has_child_process();
-        let is_unknown = self.levels.status().known.is_none() && may_be_program;
-        self.sessions.resolution().is_none() && (self.can.has_tables || is_wary && is_unknown)
-    }
-
-    /// Tells all callers that wait for a result to ask again.
-    pub(super) fn give_up_callers(&mut self) {
-        self.callers.give_up(LEADERSHIP_MOVED, false, |_| true);
-    }
-
     /// Last entry that the state machine has applied.
     pub fn applied(&self) -> Index {
         self.applied.index
@@ -480,8 +407,14 @@ impl DigestCommits {
 
     /// Returns the status for other tasks.
     pub fn status(&self) -> CommitsStatus {
+        let connected = match (self.is_attached(), self.execution.lacks_program()) {
+            (false, _) => Connected::Nothing,
+            (true, Some(_)) => Connected::OnlyTables,
+            (true, None) => Connected::Machine,
+        };
         CommitsStatus {
             applied: self.applied.index,
+            connected,
             machine: Arc::clone(&self.reason),
             poison: self.poison(),
             stall: self.stall(),
@@ -509,115 +442,6 @@ impl DigestCommits {
         matches!(self.machine, Machine::Attached)
     }
 
-    fn on_answer(&mut self, answer: Answer) {
-        self.health.has_answered = true;
-        let repeated = match answer {
-            Answer::Repeated(repeated) => repeated,
-            // The pipeline sends no such order.
-            Answer::NotPurged(_) => return,
-            Answer::Ran(ran) => {
-                let timeout_ticks = self.health.timeout_ticks();
-                return self.execution.note_ran(&self.sessions, ran, self.now, timeout_ticks);
-            }
-        };
-        let patience = repeated.patience_s / MACHINE_TIMEOUT.as_secs();
-        let not_admitted = repeated.not_admitted.map(Arc::from);
-        let Some(entries) = self.execution.note_repeated(patience, not_admitted) else { return };
-
-        let results = entries.into_iter().map(|entry| entry.result).collect();
-        self.reviews.has_news |= repeated.effects > 0;
-        let Some(entry) = repeated.differs_at else { return self.digest_results(results) };
-        self.batches.returned(self.now);
-        self.check(|checks, view| checks.results.note_unrepeated(view, Index(entry)));
-        self.stop_wrong_copy();
-        self.drain(&Arc::clone(&self.reason));
-    }
-
-    /// Handles an event of the link to the state machine.
-    pub fn on_link_event(&mut self, event: LinkEvent) {
-        let (event, detail) = match event {
-            LinkEvent::Machine(event, detail) => (event, detail),
-            LinkEvent::Answer(answer) => return self.on_answer(answer),
-            LinkEvent::AttemptEnded => return self.reviews.note_attempt(),
-        };
-        match detail {
-            Detail::None => {}
-            Detail::Machine { surroundings, is_durable, lacks_program, not_admitted } => {
-                self.execution.note_attaching(lacks_program, not_admitted);
-                self.checks.results.describe_machine(surroundings, is_durable);
-            }
-            Detail::Queues(queues) => self.reviews.queues = Some(queues),
-            Detail::Traces(traces) => self.checks.results.note_traces(traces),
-        }
-        self.health.has_answered |= matches!(
-            event,
-            MachineEvent::Applied { .. }
-                | MachineEvent::Answered { .. }
-                | MachineEvent::AnsweredSome { .. }
-        );
-        match event {
-            MachineEvent::Attached { attachment, applied, name, version } => {
-                self.can = Capabilities::of(&name, &version);
-                self.levels.note_machine(self.can.level);
-                self.detach("attaching");
-                self.checks.results.note_attached(self.can.has_tables);
-                self.machine_name = name;
-                self.switching.running = self.can.program;
-                self.reads.are_batched = self.can.takes_many_reads;
-                self.attachment = attachment;
-                self.machine = Machine::Attaching { applied };
-            }
-            MachineEvent::Detached { reason, poison: Some(entry) } => {
-                self.detach_poisoned(entry, &reason);
-            }
-            MachineEvent::Detached { reason, poison: None } => {
-                self.detach(&reason);
-                if self.sessions.resolution().is_some() {
-                    self.calls.push_back(LinkCall::KeepTables);
-                }
-            }
-            MachineEvent::Alive => {
-                self.health.has_answered |=
-                    self.execution.is_at_work(self.now, self.health.timeout_ticks());
-                let is_reading = self.reads.can_be_running(self.applied.index)
-                    || self.checks.checksums.is_awaited();
-                if is_reading && !self.can.has_tables {
-                    self.health.is_busy(self.now);
-                }
-            }
-            MachineEvent::Applied { results } => self.digest_results(results),
-            MachineEvent::Answered { query, result: CommandResult::Refused(reason) }
-                if self.can.has_tables
-                    && let Some(it) =
-                        Refusal::parse(&reason).filter(|it| it.error == UNAVAILABLE) =>
-            {
-                self.reads.fail_call(query, &it.detail);
-            }
-            MachineEvent::Answered { query, result } => {
-                self.checks.checksums.is_touched = true;
-                // A replay before the query may have turned out wrong.
-                let is_usable = !self.checks.results.has_suspects();
-                self.reads.answer(query, is_usable.then(|| outcome(result)));
-            }
-            MachineEvent::AnsweredSome { call, results } => {
-                self.checks.checksums.is_touched = true;
-                self.reads.answer(call, results.into_iter().map(outcome));
-            }
-            MachineEvent::Checksum { index, checksum } => {
-                self.checks.checksums.answered(index, checksum, self.now);
-            }
-            MachineEvent::Reviewed(report) => self.reviews.answered(*report),
-            MachineEvent::Restored { applied } => {
-                self.checks.checksums.is_touched = true;
-                if let Machine::Restoring { since } = self.machine {
-                    self.checks.forget_state(self.switching.saved, self.highest_applied);
-                    self.checks.checksums.note_restore(self.now - since);
-                    self.machine = Machine::Attaching { applied };
-                }
-            }
-        }
-    }
-
     /// Newest entry that the state machine has or will get.
     fn last_given(&self) -> Index {
         self.execution.last_queued().or(self.batches.last()).unwrap_or(self.applied.index)
@@ -637,35 +461,6 @@ impl DigestCommits {
             }
             CallerAnswer::ResultOf(source) => self.callers.wait(index, waiting, source),
         }
-    }
-
-    fn digest_results(&mut self, results: Vec<CommandResult>) {
-        let Some(batch) = self.batches.returned(self.now) else { return };
-        if results.len() != batch.len() {
-            let (expected, got) = (batch.len(), results.len());
-            let reason = format!("got {got} results for a batch of {expected} entries");
-            return self.refuse(&reason);
-        }
-        for (Sent { id, command_id, is_command, refusal }, result) in batch.into_iter().zip(results)
-        {
-            (self.applied, self.switching.reached) = (id, id.index);
-            let is_checked = self.can.has_user_code();
-            if is_checked {
-                self.check(|checks, view| checks.check(view, is_command.then_some(&result)));
-            }
-            self.highest_applied = self.highest_applied.max(id.index);
-            if is_checked && self.checks.results.is_stopped() {
-                continue;
-            }
-            let outcome =
-                refusal.map_or_else(|| outcome(result), |why| Outcome::Refused(why.into()));
-            // A late result of a quarantined command does not count.
-            if let Some(command_id) = command_id.filter(|_| !self.sessions.skips(id.index)) {
-                self.sessions.keep_result(command_id, id.index, &outcome);
-            }
-            self.callers.applied(id.index, outcome, &self.sessions);
-        }
-        self.attach_when_drained();
     }
 
     /// Reports whether the state machine works. If it is broken, answers all callers when another
@@ -698,7 +493,8 @@ impl DigestCommits {
 
     fn no_result_reason(&self) -> Arc<str> {
         let unfit = self.sessions.resolution().and_then(|it| it.unfit.as_deref()).map(Arc::from);
-        let unfit = unfit.or_else(|| self.execution.lacks_program().cloned());
+        let unfit =
+            unfit.or_else(|| self.execution.lacks_program().map(|it| tables_go_on(it).into()));
         match (self.is_attached(), self.checks.broken_entry.reason(&self.view()).or(unfit)) {
             (true, Some(reason)) => reason,
             (true, None) => Arc::from(no_response(self.health.is_broken())),
@@ -707,7 +503,7 @@ impl DigestCommits {
     }
 
     fn call(&mut self, task: MachineTask) {
-        self.calls.push_back(MachineCall { attachment: self.attachment, task }.into());
+        self.calls.push_back(MachineCall { attachment: self.attachment, task });
     }
 
     fn ask_ready_reads(&mut self) {
@@ -717,7 +513,8 @@ impl DigestCommits {
         if self.is_attached() && !self.may_show_state() {
             return self.other_leader.into_iter().for_each(|leader| self.reads.redirect(leader));
         }
-        let time_ms = self.can.has_agenda.then_some(self.past_ms.unwrap_or(self.time_ms));
+        let has_time = self.can.has_agenda && self.can.has_user_code();
+        let time_ms = has_time.then_some(self.past_ms.unwrap_or(self.time_ms));
         while self.is_attached()
             && let Some(task) =
                 self.reads.next_ready(self.applied.index, self.batches.given(), time_ms)

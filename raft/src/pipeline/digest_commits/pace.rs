@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use protocol::compat::Capabilities;
+use protocol::machine::Capabilities;
 use protocol::machine::MAX_PROGRAM_BATCH_COMMANDS;
 
 /// Most commands in a batch for a user's state machine in Rust.

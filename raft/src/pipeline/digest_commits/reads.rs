@@ -28,6 +28,7 @@ const MACHINE_FAILED: &str = "the state machine failed while it had this query";
 #[derive(Debug)]
 pub struct Read {
     query: Bytes,
+    is_watched: bool,
     reply: Reply<QueryOutcome>,
     expires: u64,
     backlog: Backlog,
@@ -46,7 +47,23 @@ impl Read {
     /// connection has too many unread answers in its `backlog`.
     pub fn new(query: Bytes, expires: u64, backlog: Backlog, reply: Reply<QueryOutcome>) -> Self {
         let (index, quorum, answer) = (None, None, None);
-        Self { query, reply, expires, backlog, index, quorum, answer, times_asked: 0 }
+        Self {
+            query,
+            is_watched: false,
+            reply,
+            expires,
+            backlog,
+            index,
+            quorum,
+            answer,
+            times_asked: 0,
+        }
+    }
+
+    /// Sets whether tables also say what the query has read.
+    #[must_use]
+    pub(crate) fn watched(self, is_watched: bool) -> Self {
+        Self { is_watched, ..self }
     }
 
     /// Answers the caller, if it still waits.
@@ -66,14 +83,14 @@ impl Read {
 
 /// Reads whose callers wait.
 #[derive(Debug, Default)]
-pub struct Reads {
+pub(super) struct Reads {
     all: BTreeMap<ReadId, Read>,
     /// Reads to send to the state machine, by their read index.
     queued: BTreeSet<(Index, ReadId)>,
     /// Calls that the state machine has not answered yet, even if their callers timed out. The key
     /// is the first read of the call.
     unanswered: BTreeMap<ReadId, Sent>,
-    /// Whether the state machine takes many queries in one call. They have no time.
+    /// Whether the state machine takes many queries in one call.
     pub(super) are_batched: bool,
     /// How many queries it can answer in one call, if it has left some unanswered. Such a query
     /// would wait behind all other calls again.
@@ -91,7 +108,7 @@ struct Sent {
 
 impl Reads {
     /// Number of callers that wait.
-    pub fn waiting(&self) -> usize {
+    pub(super) fn waiting(&self) -> usize {
         self.all.len()
     }
 
@@ -99,7 +116,7 @@ impl Reads {
     ///
     /// If its `index` is known, a single read goes to the state machine during its round of
     /// heartbeats, which saves time. Several reads are sent together, after their round.
-    pub fn add(&mut self, id: ReadId, mut read: Read, index: Option<Index>) {
+    pub(super) fn add(&mut self, id: ReadId, mut read: Read, index: Option<Index>) {
         let is_single = self.all.last_key_value().is_none_or(|(_, last)| last.quorum.is_some());
         read.index = index.filter(|_| is_single);
         self.queued.extend(read.index.map(|index| (index, id)));
@@ -107,7 +124,7 @@ impl Reads {
     }
 
     /// A quorum has confirmed that this node led after the read arrived.
-    pub fn confirm(&mut self, id: ReadId, index: Index) {
+    pub(super) fn confirm(&mut self, id: ReadId, index: Index) {
         let Some(read) = self.all.get_mut(&id) else { return };
         read.quorum = Some(Ok(()));
         if let Some(answer) = read.answer.take() {
@@ -122,7 +139,7 @@ impl Reads {
     ///
     /// But a query that the state machine has not answered yet may break it. Then the caller waits
     /// for the answer or the failure. Otherwise the query could break the next leader, too.
-    pub fn refuse(&mut self, id: ReadId, error: StageError<QueryError>) {
+    pub(super) fn refuse(&mut self, id: ReadId, error: StageError<QueryError>) {
         match self.all.get_mut(&id) {
             Some(read) if read.is_suspect() => read.quorum = Some(Err(error)),
             _ => self.end(id, Err(error)),
@@ -146,6 +163,7 @@ impl Reads {
         let is_batch = self.are_batched;
         let mut sent = Sent { reads: Vec::new(), after: given, bytes: 0 };
         let (mut queries, mut read_index) = (Vec::new(), Index(0));
+        let mut is_watched = false;
         while queries.len() < if is_batch { self.call_queries.unwrap_or(CALL_QUERIES) } else { 1 }
             && sent.bytes < CALL_BYTES
             && self.queued.first().is_some_and(|(index, _)| *index <= applied)
@@ -161,14 +179,11 @@ impl Reads {
             sent.bytes += read.query.len();
             queries.push(read.query.clone());
             read_index = index;
+            is_watched = read.is_watched;
         }
         let first = *sent.reads.first()?;
         self.unanswered.insert(first, sent);
-        Some(if is_batch {
-            MachineTask::Queries { call: first.0, read_index, queries }
-        } else {
-            MachineTask::Query { query: first.0, read_index, bytes: queries.pop()?, time_ms }
-        })
+        Some(MachineTask::Read { call: first.0, read_index, queries, time_ms, is_watched })
     }
 
     /// Takes the answers to the first queries of a call, and queues the others again.
@@ -339,7 +354,13 @@ mod tests {
             [(1, &["1", "2", "3", "4"][..]), (2, &["2"]), (3, &["3", "4"]), (4, &["4"])]
         {
             let queries = expected.iter().map(|query| Bytes::from(*query)).collect();
-            let task = MachineTask::Queries { call, read_index: INDEX, queries };
+            let task = MachineTask::Read {
+                call,
+                read_index: INDEX,
+                queries,
+                time_ms: None,
+                is_watched: false,
+            };
             assert_eq!(reads.next_ready(INDEX, INDEX, None), Some(task));
             reads.answer(call, [Outcome::Done(expected[0].into())]);
         }

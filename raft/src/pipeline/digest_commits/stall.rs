@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use protocol::compat::MachineState;
 use protocol::machine::failure::{BUSY, name_entries};
 
-use super::{DigestCommits, MACHINE_TIMEOUT, Machine};
+use super::{DetachCause, DigestCommits, MACHINE_TIMEOUT, Machine};
 use crate::consensus::Index;
 
 /// A shorter wait is not shown, in units of [`MACHINE_TIMEOUT`].
@@ -32,8 +31,8 @@ impl DigestCommits {
 
     /// Returns why the state machine gets no further, if its `reason` does not say so.
     pub(super) fn stall(&self) -> Option<Arc<str>> {
-        let has_reason = matches!(self.machine, Machine::Detached)
-            && MachineState::of(&self.reason) != MachineState::Ended;
+        let has_reason =
+            matches!(&self.machine, Machine::Detached(cause) if *cause != DetachCause::Ended);
         if let Some(reason) = self.checks.broken_entry.reason(&self.view()).filter(|_| !has_reason)
         {
             return Some(reason);

@@ -15,15 +15,14 @@
 //! A switch that reaches back stands in the log after entries that it concerns. After a restart, a
 //! program may have obeyed it although this stage has not got to it yet. Such a program waits.
 
-use protocol::compat::MachineState;
-use protocol::machine::failure::{BUSY, SWITCHING};
+use protocol::machine::failure::{BUSY, RESTARTS, SWITCHING};
 use protocol::machine::versions::Version;
 use serde::Deserialize;
 
 use super::attachment::Machine;
-use super::{DigestCommits, Versions};
+use super::{DetachCause, DigestCommits, MachineTask, Versions};
 use crate::command::{Command, Kind, Tagged};
-use crate::consensus::{Entry, Index, Payload};
+use crate::consensus::{Entry, Index, NodeId, Payload};
 use crate::session::{Sessions, Switch};
 
 /// A switch is no failure of the state machine for this many of its timeouts.
@@ -40,7 +39,7 @@ pub struct Passed {
 
 /// Where this node is among the switches.
 #[derive(Debug, Default)]
-pub(in crate::pipeline) struct Switching {
+pub(super) struct Switching {
     /// Last entry of the newest snapshot.
     pub(super) saved: Index,
     passed: Option<Passed>,
@@ -73,7 +72,7 @@ impl Switching {
     }
 
     /// Whether this node has passed all entries that its own program had to run.
-    pub(in crate::pipeline) fn only_repeats(&self, sessions: &Sessions) -> bool {
+    pub(super) fn only_repeats(&self, sessions: &Sessions) -> bool {
         sessions.runs_once(self.saved.max(self.reached).next())
     }
 
@@ -110,8 +109,8 @@ pub(super) fn corrected_entry(command: &Command) -> Option<Index> {
 }
 
 impl DigestCommits {
-    /// Records the log at the start of this process: its newest entries, and its end.
-    pub fn inherit(&mut self, tail: &[Entry], last: Index) {
+    /// Records the log of this `node` at the start of this process: its newest entries, and its end.
+    pub fn inherit(&mut self, node: NodeId, tail: &[Entry], last: Index) {
         let begins_results = |entry: &Entry| matches!(&entry.payload, Payload::Command(it) if Tagged::begins_results(it));
         let may_run_once = self.sessions.resolution().is_some() || tail.iter().any(begins_results);
         let is_correction = |entry: &&Entry| match &entry.payload {
@@ -124,6 +123,7 @@ impl DigestCommits {
         let found = tail.iter().rev().find(is_correction);
         self.switching.last_correction = found.map_or(unseen, |entry| entry.id.index);
         self.inherited = last;
+        self.checks.results.node = Some(node);
     }
 
     /// Returns whether the connected program, which has applied `applied`, may know a switch that
@@ -187,7 +187,7 @@ impl DigestCommits {
             && !self.switching.only_repeats(&self.sessions)
         {
             // These entries need the program.
-            self.refuse(&reason.replace(protocol::internal::TABLES_GO_ON, ""));
+            self.refuse(&format!("{reason}{RESTARTS}"));
             return false;
         }
         if let Some(Switch { from, .. }) =
@@ -200,7 +200,8 @@ impl DigestCommits {
             return false;
         }
         let Some(needed) = self.switching.wrong_version(&self.sessions) else { return true };
-        self.refuse(&format!("{SWITCHING}{needed}"));
+        self.call(MachineTask::Switch(needed));
+        self.detach(DetachCause::Switching, &format!("{SWITCHING}{needed}"));
         self.switching.since.get_or_insert(self.now);
         false
     }
@@ -229,14 +230,9 @@ impl DigestCommits {
     /// of this node fails.
     pub(super) fn is_excused_by_switch(&self) -> bool {
         let patience = PATIENCE * self.health.timeout_ticks();
-        let has_failed = || {
-            matches!(self.machine, Machine::Detached)
-                && !matches!(
-                    MachineState::of(&self.reason),
-                    MachineState::Switching | MachineState::Starting
-                )
-        };
-        self.switching.since.is_some_and(|at| self.now < at + patience && !has_failed())
+        let has_failed = matches!(&self.machine, Machine::Detached(cause)
+            if ![DetachCause::Switching, DetachCause::Starting].contains(cause));
+        self.switching.since.is_some_and(|at| self.now < at + patience && !has_failed)
             && !self.health.is_broken()
     }
 

@@ -1,6 +1,6 @@
 //! Shows the [checks](crate::checks) their view, and carries out their verdicts.
 
-use super::{DigestCommits, MachineTask};
+use super::{DetachCause, DigestCommits, MachineTask};
 use crate::checks::{Checks, Poisoned, Progress, Repair, Verdict, View};
 use crate::consensus::{Index, SnapshotMeta};
 use crate::session::SessionTable;
@@ -21,7 +21,7 @@ impl DigestCommits {
         self
     }
 
-    pub(in crate::pipeline) fn view(&self) -> View<'_> {
+    pub(super) fn view(&self) -> View<'_> {
         let copy = Progress {
             can: self.can,
             running: self.switching.running,
@@ -44,16 +44,13 @@ impl DigestCommits {
     }
 
     /// Returns the checks, to be changed, with their view.
-    pub(in crate::pipeline) fn checks_mut(&mut self) -> (&mut Checks, View<'_>) {
+    pub(super) fn checks_mut(&mut self) -> (&mut Checks, View<'_>) {
         let copy = self.view().copy;
         (&mut self.checks, View { sessions: &self.sessions, copy })
     }
 
     /// Runs a check, and carries out its verdict.
-    pub(in crate::pipeline) fn check(
-        &mut self,
-        run: impl FnOnce(&mut Checks, &View<'_>) -> Verdict,
-    ) {
+    pub(super) fn check(&mut self, run: impl FnOnce(&mut Checks, &View<'_>) -> Verdict) {
         let (checks, view) = self.checks_mut();
         let verdict = run(checks, &view);
         self.obey(verdict);
@@ -100,14 +97,19 @@ impl DigestCommits {
     }
 
     /// Records that the state machine is disconnected, because `entry` breaks it each time.
-    pub(super) fn detach_poisoned(&mut self, entry: Index, reason: &str) {
+    pub(super) fn detach_poisoned(
+        &mut self,
+        entry: Index,
+        reason: &str,
+        blamed_error: Option<&str>,
+    ) {
         let was_taken = self.batches.has_taken(entry);
         let (checks, view) = self.checks_mut();
-        match checks.broken_entry.note_poison(&view, entry, was_taken, reason) {
-            Poisoned::Skipped(reason) => self.detach(&reason),
+        match checks.broken_entry.note_poison(&view, entry, was_taken, reason, blamed_error) {
+            Poisoned::Skipped(reason) => self.detach(DetachCause::Other, &reason),
             Poisoned::Stuck(reason) => {
                 // In this order, because each disconnection ends the last stuck state.
-                self.detach(&reason);
+                self.detach(DetachCause::Other, &reason);
                 self.checks.broken_entry.note_stuck(reason.into());
             }
         }
@@ -124,7 +126,7 @@ impl DigestCommits {
             return self.execution.note_quarantined(entry);
         }
         if let Some(reason) = self.checks.broken_entry.freed_by(entry) {
-            self.detach(&reason);
+            self.detach(DetachCause::Other, &reason);
         }
         // It was applied before the start of this process, if at all, and not known to be skipped.
         let may_be_stored =
@@ -146,6 +148,6 @@ impl DigestCommits {
         );
         self.checks.broken_entry.note_discarded(self.now);
         self.call(MachineTask::Discard(reason.clone()));
-        self.detach(&reason);
+        self.detach(DetachCause::Other, &reason);
     }
 }

@@ -2,12 +2,11 @@
 
 use bytes::Bytes;
 use protocol::client::SubmitError;
-use protocol::compat::Capabilities;
-use protocol::internal::brakes::PAUSED;
-use protocol::internal::edits::Edit;
 use protocol::level::{self, FLOOR};
+use protocol::machine::Capabilities;
+use protocol::tables::edits::Edit;
 
-use super::{Content, DigestEntries, MAX_WAITING_CALLERS, Signed, Submission};
+use super::{DigestEntries, MAX_WAITING_CALLERS, Submission, TaggedWrite};
 use crate::command::{Command, Kind};
 use crate::consensus::{Proposal, ProposalId, RoleName};
 use crate::control::OwnEntry;
@@ -16,13 +15,8 @@ use crate::pipeline::pending::Waiting;
 use crate::session::{CommandId, checksum};
 
 impl DigestEntries {
-    pub(super) fn admit(
-        &mut self,
-        submission: Submission,
-        caller: Option<&str>,
-        proposals: &mut Vec<Proposal>,
-    ) {
-        let Submission { kind, session, sequence, acked_below, body, timeout_ticks, reply } =
+    pub(super) fn admit(&mut self, submission: Submission, proposals: &mut Vec<Proposal>) {
+        let Submission { kind, session, sequence, acked_below, body, caller, timeout_ticks, reply } =
             submission;
         let expires = self.commits.deadline(timeout_ticks);
         let command_id = CommandId::new(session, sequence).filter(|_| kind == Kind::Apply);
@@ -40,58 +34,44 @@ impl DigestEntries {
         };
         let command = Command { kind, time_ms, session, sequence, acked_below, body };
         // Only a leader that has seen all earlier terms knows that no entry has overruled the fence.
-        if let Some(refusal) = self.commits.sessions.table().refusal_of_fence(&command)
+        if let Some(refusal) = self.commits.sessions().table().refusal_of_fence(&command)
             && self.view().1.is_in_charge()
         {
             return waiting.answer(Err(refusal.into()));
         }
-        if let Some(step) = self.commits.execution.not_admitted().cloned()
-            && self.commits.sessions.table().is_new_command(&command)
+        if let Some(step) = self.commits.execution().not_admitted().cloned()
+            && self.commits.sessions().table().is_new_command(&command)
             && self.view().1.is_in_charge()
         {
-            let reason = format!("{PAUSED}{step}");
-            return waiting.answer(Err(SubmitError::Refused { reason }.into()));
+            return waiting.answer(Err(SubmitError::paused(&step).into()));
         }
-        let payload = command.encode_in(caller, &mut self.payloads);
+        let payload = command.encode_in(caller.as_deref(), &mut self.payloads);
         proposals.push(self.proposal(payload, waiting));
     }
 
-    pub(super) fn admit_signed(
-        &mut self,
-        Signed { caller, content }: Signed,
-        proposals: &mut Vec<Proposal>,
-    ) {
-        match content {
-            // No entry of a client may get an index between a loaded log and its jump.
-            Content::Command(Submission { reply, .. }) | Content::Tagged(_, _, reply)
-                if self.commits.is_loading =>
-            {
-                drop(reply.send(Err(SubmitError::Busy.into())));
+    pub(super) fn admit_tagged(&mut self, write: TaggedWrite, proposals: &mut Vec<Proposal>) {
+        let TaggedWrite { entry, caller, timeout_ticks, reply } = write;
+        let expires = self.commits.deadline(timeout_ticks);
+        let ticket = self.commands_waiting.issue();
+        let waiting = Waiting { reply, expires, ticket, command_id: None, checksum: 0 };
+        let cluster = self.commits.sessions().level().max(FLOOR);
+        if entry.level() > cluster {
+            let reason = level::lacking(entry.level(), cluster);
+            return waiting.answer(Err(SubmitError::Refused { reason }.into()));
+        }
+
+        match self.stamp(!self.has_floor() || self.controllers.awaits_begin, None) {
+            Ok(time_ms) => {
+                let payload = entry.encode_with(time_ms, caller.as_deref());
+                proposals.push(self.proposal(payload, waiting));
             }
-            Content::Command(submission) => self.admit(submission, caller.as_deref(), proposals),
-            Content::Tagged(entry, timeout_ticks, reply) => {
-                let (expires, ticket) =
-                    (self.commits.deadline(timeout_ticks), self.commands_waiting.issue());
-                let waiting = Waiting { reply, expires, ticket, command_id: None, checksum: 0 };
-                let cluster = self.commits.sessions.level().max(FLOOR);
-                if entry.level() > cluster {
-                    let reason = level::lacking(entry.level(), cluster);
-                    return waiting.answer(Err(SubmitError::Refused { reason }.into()));
-                }
-                match self.stamp(!self.has_floor() || self.controllers.awaits_begin, None) {
-                    Ok(time_ms) => {
-                        let payload = entry.encode_with(time_ms, caller.as_deref());
-                        proposals.push(self.proposal(payload, waiting));
-                    }
-                    Err(refusal) => waiting.answer(Err(refusal)),
-                }
-            }
+            Err(refusal) => waiting.answer(Err(refusal)),
         }
     }
 
     /// Whether the log has raised the level to the floor. Nothing else is written before that.
     pub(super) fn has_floor(&self) -> bool {
-        self.logged_level.has_floor(self.raft(), &self.commits.sessions)
+        self.logged_level.has_floor(self.raft(), self.commits.sessions())
     }
 
     /// Whether an entry may be written that a state machine runs. Tables get none until results have begun.
@@ -118,7 +98,7 @@ impl DigestEntries {
                 leader.map_or(StageError::NotReady, |leader| StageError::NotLeader { leader })
             );
         }
-        let (sessions, applied) = (&self.commits.sessions, self.commits.applied());
+        let (sessions, applied) = (self.commits.sessions(), self.commits.applied());
         if self.commands_waiting.outstanding() > MAX_WAITING_CALLERS
             || command
                 .and(sessions.resolution())
@@ -130,7 +110,7 @@ impl DigestEntries {
         if self.raft().role() == RoleName::Leader {
             if let Some(reason) = &self.controllers.quota.refusal
                 && let Some(body) = command
-                && Capabilities::of_type(self.commits.sessions.machine()).needs_room(body)
+                && Capabilities::of_type(self.commits.sessions().machine()).needs_room(body)
             {
                 return Err(SubmitError::no_room(reason).into());
             }
@@ -158,8 +138,8 @@ impl DigestEntries {
 
     fn may_have_pauses(&self) -> bool {
         // A pause is an event with the present time. It would fire the timers of the past that this node loads.
-        if self.commits.is_loading
-            && Capabilities::of_type(self.commits.sessions.machine()).has_user_code()
+        if self.commits.is_loading()
+            && Capabilities::of_type(self.commits.sessions().machine()).has_user_code()
         {
             return false;
         }

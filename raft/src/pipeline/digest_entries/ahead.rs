@@ -1,10 +1,8 @@
 //! What the task must know to let new commands share one round through the log.
 
-use protocol::internal::orders::Answer;
-
 use super::DigestEntries;
 use crate::consensus::{Index, RoleName};
-use crate::pipeline::digest_commits::LinkEvent;
+use crate::pipeline::digest_commits::MachineEvent;
 
 /// What a new command would have to wait for anyway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,11 +16,11 @@ pub(crate) enum Ahead {
 
 impl Ahead {
     /// `link` has the events that the second stage gets next.
-    pub(crate) fn of(stage: &DigestEntries, link: &[LinkEvent]) -> Self {
-        let has_run = link.iter().any(|it| matches!(it, LinkEvent::Answer(Answer::Ran(_))));
+    pub(crate) fn of(stage: &DigestEntries, link: &[MachineEvent]) -> Self {
+        let has_run = link.iter().any(|it| matches!(it, MachineEvent::Ran(_)));
         if stage.raft().role() != RoleName::Leader || has_run {
             Self::Nothing
-        } else if stage.commits.execution.is_running() {
+        } else if stage.commits.execution().is_running() {
             Self::Run
         } else if stage.outbox.is_all_durable() {
             Self::Nothing
@@ -42,11 +40,11 @@ pub(crate) struct EarlyRun {
 
 impl EarlyRun {
     pub(crate) fn of(stage: &DigestEntries) -> Option<Self> {
-        stage.commits.execution.early_run().map(|(entry, function)| Self { entry, function })
+        stage.commits.execution().early_run().map(|(entry, function)| Self { entry, function })
     }
 
     /// Whether the second stage may append a result, or begin a run, in this turn.
     pub(crate) fn is_possible(stage: &DigestEntries) -> bool {
-        stage.raft().role() == RoleName::Leader && stage.commits.sessions.resolution().is_some()
+        stage.raft().role() == RoleName::Leader && stage.commits.sessions().resolution().is_some()
     }
 }

@@ -5,7 +5,7 @@ use crate::consensus::{
     Entry, Fetch, Index, Input, LogId, MachineState, Proposal, ProposalId, Raft, RoleName,
 };
 use crate::pipeline::digest_commits::{
-    CommitsEvent, DigestCommits, LinkCall, LinkEvent, MAX_QUEUED_BYTES,
+    CommitsEvent, DigestCommits, MAX_QUEUED_BYTES, MachineCall, MachineEvent,
 };
 
 /// A follower gives this many entries to its state machine without waiting for the next tick.
@@ -88,7 +88,7 @@ impl Feed {
 }
 
 impl DigestEntries {
-    /// Runs the second stage on the events of the link, on its other events, and on the committed entries. Call it after
+    /// Runs the second stage on the events of the link, and on the committed entries. Call it after
     /// each [`Self::handle`], and then take the calls with [`Self::next_link_call`].
     ///
     /// One run takes at most [`MAX_QUEUED_BYTES`] of entries, so that a long replay does not delay
@@ -98,8 +98,7 @@ impl DigestEntries {
     /// its state machine need not wake up for each batch.
     pub fn run_second_stage(
         &mut self,
-        link: &mut Vec<LinkEvent>,
-        events: &mut Vec<CommitsEvent>,
+        link: &mut Vec<MachineEvent>,
         is_in_bulk: bool,
     ) -> EntriesActions {
         let applied_before = self.commits.applied();
@@ -110,9 +109,8 @@ impl DigestEntries {
             || self.feed.caught_up_at != Some(self.now)
             || ready.0 >= self.commits.wanted().0.0 + BULK_ENTRIES;
         let (term, last) = (raft.hard_state().term, raft.last().index);
-        self.commits.checks.results.follow_core(term, leads, last, self.commits.inherited);
-        link.drain(..).for_each(|event| self.commits.on_link_event(event));
-        self.commits.handle(events);
+        self.commits.handle(CommitsEvent::Core { term, leads, last });
+        self.commits.on_link_events(link.drain(..));
         if let Some(last) = self.raft().snapshot().map(|snapshot| snapshot.last.index) {
             self.commits.note_snapshot(last);
         }
@@ -132,11 +130,12 @@ impl DigestEntries {
         if self.commits.applied() != applied_before {
             self.step(Input::Applied(self.commits.applied()), &mut actions);
         }
-        if self.commits.sessions.resolution().is_some() {
+        if self.commits.sessions().resolution().is_some() {
             self.run_once(&mut actions);
             // The only voter needs no answer to its round, so the second turn can start effects.
             for _ in 0..2 {
-                if leads && (self.commits.reviews.has_news || self.controllers.timers.may_start()) {
+                if leads && (self.commits.has_review_news() || self.controllers.timers.may_start())
+                {
                     self.run_controllers(crate::control::Turn::Effects, &mut actions);
                 }
             }
@@ -155,18 +154,18 @@ impl DigestEntries {
     /// tick, and pass the quota and a handover, because their commands are in the log already.
     fn run_once(&mut self, actions: &mut EntriesActions) {
         let raft = core(self.raft.as_ref());
-        let leads_in = raft.term_at(self.commits.sessions.last_index());
+        let leads_in = raft.term_at(self.commits.sessions().last_index());
         let leads_in =
             leads_in.filter(|it| raft.role() == RoleName::Leader && *it == raft.hard_state().term);
         let entries = |from| self.feed.entries_to_run(raft, from, actions);
         self.commits.begin_run((leads_in, raft.last().index), self.tick_ms, entries);
-        while let Some(command) = self.commits.execution.next_payload() {
+        while let Some(command) = self.commits.execution().next_payload() {
             let id = ProposalId(self.fresh_id());
             let output = self.step_core(Input::Propose(vec![Proposal { id, command }]));
             let place = output.accepted.first().map(|(_, place)| place.index);
             self.handle_output(output, actions);
             let Some(at) = place else { return };
-            self.commits.execution.note_appended(at, self.now);
+            self.commits.handle(CommitsEvent::ResultAppended(at));
         }
     }
 
@@ -176,7 +175,7 @@ impl DigestEntries {
     }
 
     /// Removes the oldest call for the state machine.
-    pub fn next_link_call(&mut self) -> Option<LinkCall> {
+    pub fn next_link_call(&mut self) -> Option<MachineCall> {
         self.commits.next_link_call()
     }
 

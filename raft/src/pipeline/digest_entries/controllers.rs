@@ -5,14 +5,15 @@ use std::sync::atomic::AtomicBool;
 
 use protocol::client::operator::Plea;
 
-use super::{DigestEntries, EntriesActions, ExtraEvent, core};
+use super::{DigestEntries, EntriesActions, core};
 use crate::consensus::{
     Envelope, Input, Message, NodeId, Proposal, ProposalId, ReadId, RoleName, Token,
 };
 use crate::control::{self, Actions, Controllers, LoggedLevel, OwnEntry, Turn, View};
-use crate::counters::ResultNews;
 use crate::membership::start_over::Differences;
 use crate::membership::starts::Starts;
+use crate::observe::reports::ResultNews;
+use crate::pipeline::digest_commits::CommitsEvent;
 
 impl DigestEntries {
     /// Sets what tells whether an operator holds the level on this node.
@@ -29,6 +30,13 @@ impl DigestEntries {
         self
     }
 
+    /// Sets whether this node starts an archiver when it leads. After an outage, effects then wait for its first look.
+    #[must_use]
+    pub fn with_archiver(mut self, has_archiver: bool) -> Self {
+        self.controllers.fence.has_archiver = has_archiver;
+        self
+    }
+
     /// Sets what the whole log says about the level. [`Self::new`] sees only its newest entries.
     #[must_use]
     pub(crate) fn with_logged_level(self, logged_level: LoggedLevel) -> Self {
@@ -37,8 +45,9 @@ impl DigestEntries {
 
     /// Sets what the data directory remembers.
     pub(crate) fn with_memory(mut self, starts: Starts, differences: Differences) -> Self {
-        self.commits.checks.checksums.difference =
-            self.controllers.divergence.remember(differences);
+        if let Some(reason) = self.controllers.divergence.remember(differences) {
+            self.commits.handle(CommitsEvent::Differs(reason));
+        }
         Self { starts, ..self }
     }
 
@@ -50,86 +59,16 @@ impl DigestEntries {
         self
     }
 
-    /// Handles an event whose actions can wait for the next tick.
-    pub fn handle_extra(&mut self, event: ExtraEvent) {
-        match event {
-            ExtraEvent::Agenda(index, agenda) => {
-                self.commits.reviews.agenda = Some((index, agenda));
-            }
-            ExtraEvent::FinishEffects(caller) => self.controllers.timers.finish_effects(caller),
-            ExtraEvent::DoubtNoted => self.commits.checks.results.doubt.note_written(),
-            ExtraEvent::AskOnlyRepeats(reply) => {
-                let sessions = &self.commits.sessions;
-                _ = reply.send(
-                    sessions.resolution().map(|_| self.commits.switching.only_repeats(sessions)),
-                );
-            }
-            ExtraEvent::Brakes(reply) => {
-                let sessions = &self.commits.sessions;
-                let brakes = sessions.resolution().map_or_default(|it| it.brakes.clone());
-                drop(reply.send((brakes, sessions.switches().newest().map(|it| it.version))));
-            }
-            ExtraEvent::Lineage(reply) => {
-                drop(reply.send(Arc::clone(self.commits.sessions.table().lineage())));
-            }
-            ExtraEvent::HasArchiver(has_one) => self.controllers.fence.has_archiver = has_one,
-            ExtraEvent::Looked(note) => self.controllers.fence.note_look(note.map(|it| *it)),
-            ExtraEvent::ReleaseEffect(id, reply) => {
-                let (controllers, view) = self.view();
-                drop(
-                    reply.send(controllers.timers.release(&view, id).map_err(|it| it.to_string())),
-                );
-            }
-            ExtraEvent::ForgetResults(entry, reply) => {
-                self.commits.sessions.forget_results_up_to(entry);
-                _ = reply.send(());
-            }
-            ExtraEvent::Plea(node, plea) => {
-                let (controllers, view) = self.view();
-                if controllers.results.hear(&view, node, plea) {
-                    self.repairs.insert(node);
-                }
-            }
-            ExtraEvent::Recompute(reply) => {
-                let (controllers, view) = self.view();
-                _ = reply.send(controllers.results.recompute(&view, false));
-            }
-            ExtraEvent::RecomputeUnchecked(reply) => {
-                let (controllers, view) = self.view();
-                _ = reply.send(controllers.results.recompute(&view, true));
-            }
-            ExtraEvent::FailedWork(listing) => {
-                self.controllers.timers.failed_work.note_listing(listing.map(|it| *it));
-            }
-            ExtraEvent::Signed(entry) => self.signed.push(entry),
-            ExtraEvent::ClockStep(reply) => drop(reply.send(control::clock_step(&self.view().1))),
-            ExtraEvent::Rollout(reply) => {
-                let age_ms = self.copy_age().reached.map(|mark| mark.age_ms);
-                let (controllers, view) = self.view();
-                drop(reply.send(control::obstacle(controllers, &view, age_ms)));
-            }
-            ExtraEvent::Access(reply) => {
-                let view = self.view().1;
-                drop(reply.send((Arc::clone(view.sessions.access()), view.is_in_charge())));
-            }
-            ExtraEvent::Remove { node, is_forced, reply } => {
-                let status = self.status_as_leader();
-                let answer = status.map(|it| self.autopilot.remove(node, is_forced, &it, self.now));
-                drop(reply.send(answer));
-            }
-        }
-    }
-
     /// Removes the newest plea of this node, and returns it with the leader that must get it.
     pub fn take_plea(&mut self) -> Option<(NodeId, Plea)> {
         self.plea.take()
     }
 
-    /// Returns what the checks of results have found. Answer a doubt with [`ExtraEvent::DoubtNoted`].
+    /// Returns what the checks of results have found. Answer a doubt with [`EntriesEvent::DoubtNoted`].
     pub fn result_news(&mut self) -> ResultNews {
         let (controllers, view) = self.view();
         let news = controllers.results.news(&view);
-        self.commits.checks.results.doubt.want_note(news.is_doubtful);
+        self.commits.handle(CommitsEvent::WantsDoubtNoted(news.is_doubtful));
         news
     }
 
@@ -138,7 +77,7 @@ impl DigestEntries {
         let view = View {
             core,
             status: core.status(),
-            sessions: &self.commits.sessions,
+            sessions: self.commits.sessions(),
             copy: self.commits.own_copy(),
             reports: &self.reports,
             clock: &self.clock,
@@ -156,7 +95,7 @@ impl DigestEntries {
     }
 
     pub(super) fn run_controllers(&mut self, turn: Turn, actions: &mut EntriesActions) {
-        let (queues, has_ends) = self.commits.reviews.take_news();
+        let (queues, has_ends) = self.commits.take_review_news();
         self.controllers.timers.note_tables(queues, has_ends, self.now * self.tick_ms);
         let (controllers, view) = self.view();
         let Actions {
@@ -170,34 +109,36 @@ impl DigestEntries {
             forget_odd,
             confirmation,
         } = controllers.run(&view, turn);
-        self.commits.reviews.report = None;
+        self.commits.handle(CommitsEvent::ReportSeen);
         if !propose.is_empty() {
             self.propose(propose, actions);
         }
         if let Some(raised) = self.controllers.proposer.held() {
-            self.commits.checks.broken_entry.hold(raised, self.now);
+            self.commits.handle(CommitsEvent::Hold(raised));
         }
         if let Some(review) = review {
-            self.commits.review(review);
+            self.commits.handle(CommitsEvent::Review(review));
         }
         if heartbeats {
             let id = ReadId(self.fresh_id());
             self.controllers.timers.note_round(id);
             self.step(Input::Read(id), actions);
         }
-        if stop_copy.is_some() {
-            self.commits.checks.checksums.difference = stop_copy;
+        if let Some(reason) = stop_copy {
+            self.commits.handle(CommitsEvent::Differs(reason));
         }
         if let Some(proof) = start_over {
             self.starts.refuse(proof);
         }
         self.plea = plea.or(self.plea);
-        self.commits.checks.checksums.is_urgent |= compare;
+        if compare {
+            self.commits.handle(CommitsEvent::Compare);
+        }
         if forget_odd {
-            self.commits.checks.results.forget_odd();
+            self.commits.handle(CommitsEvent::ForgetOdd);
         }
         if let Some((entry, confirmation)) = confirmation {
-            self.commits.check(|checks, view| checks.confirm(view, entry, confirmation));
+            self.commits.handle(CommitsEvent::Confirmation(entry, confirmation));
         }
         if turn != Turn::Effects {
             self.send_repairs(actions);

@@ -8,12 +8,12 @@ use protocol::client::effects::{EffectsAnswer, EffectsRequest};
 use protocol::client::health::Comparison;
 use protocol::client::operator::Plea;
 use protocol::compat::Worded;
-use protocol::internal::brakes::Brakes;
-use protocol::internal::lineage::Change;
-use protocol::internal::lineage::{Lineage, Succession};
-use protocol::machine::agenda::{Agenda, Position};
+use protocol::machine::agenda::Position;
 use protocol::machine::timers::Listing;
 use protocol::machine::versions::Version;
+use protocol::tables::brakes::Brakes;
+use protocol::tables::lineage::Change;
+use protocol::tables::lineage::{Lineage, Succession};
 use tokio::sync::{oneshot, watch};
 
 use super::super::{QueryOutcome, Reply, SubmitOutcome};
@@ -26,6 +26,7 @@ use crate::consensus::{
 use crate::control::OwnFiles;
 use crate::membership::autopilot::{GossipMember, LeaveAnswer};
 use crate::pipeline::backlog::Backlog;
+use crate::pipeline::digest_commits::Capture;
 use crate::pipeline::leadership_transfer::TransferOutcome;
 use crate::session::SessionTable;
 
@@ -42,51 +43,41 @@ pub struct Submission {
     pub acked_below: u64,
     /// Bytes for the state machine.
     pub body: Bytes,
+    /// The name in its token or certificate, of at most 255 bytes. The entry keeps it.
+    pub caller: Option<Arc<str>>,
     /// Timeout of the caller, in ticks.
     pub timeout_ticks: u64,
     /// Gets the outcome.
     pub reply: Reply<SubmitOutcome>,
 }
 
-/// An entry with a caller.
+/// An entry of an operator that no state machine gets, such as the revocation of a token.
 #[derive(Debug)]
-pub struct Signed {
+pub struct TaggedWrite {
+    pub(crate) entry: Box<Tagged>,
+    /// As in [`Submission`].
     pub(crate) caller: Option<Arc<str>>,
-    pub(crate) content: Content,
+    pub(crate) timeout_ticks: u64,
+    pub(crate) reply: Reply<SubmitOutcome>,
 }
 
-#[derive(Debug)]
-pub(crate) enum Content {
-    Command(Submission),
-    /// With the timeout of the caller, in ticks.
-    Tagged(Box<Tagged>, u64, Reply<SubmitOutcome>),
-}
-
-impl Signed {
-    /// The caller has at most 255 bytes.
-    pub fn command(caller: Arc<str>, submission: Submission) -> Self {
-        Self { caller: Some(caller), content: Content::Command(submission) }
-    }
-
+impl TaggedWrite {
     /// Returns the entry for this change, which names no caller and for which nobody waits.
     pub fn lineage(change: Change, timeout_ticks: u64) -> Self {
-        let (reply, _) = oneshot::channel();
         let entry = Box::new(Tagged::Lineage(change));
-        Self { caller: None, content: Content::Tagged(entry, timeout_ticks, reply) }
-    }
-
-    pub(crate) fn bytes(&self) -> usize {
-        if let Content::Command(submission) = &self.content { submission.body.len() } else { 0 }
+        Self { entry, caller: None, timeout_ticks, reply: oneshot::channel().0 }
     }
 }
 
-/// An event for this stage. Further ones are [`ExtraEvent`]s.
+/// An event for this stage.
 #[derive(Debug)]
 pub enum EntriesEvent {
     /// A tick of time has passed.
     Tick,
     /// A client's command.
     Submit(Submission),
+    /// An entry of an operator that is no command.
+    Write(TaggedWrite),
     /// A client's linearizable read.
     Query {
         /// Bytes for the state machine.
@@ -106,6 +97,8 @@ pub enum EntriesEvent {
         query: Bytes,
         /// The answer must include this entry.
         index: Index,
+        /// Whether tables also say what the query has read.
+        is_watched: bool,
         /// Timeout of the caller, in ticks.
         timeout_ticks: u64,
         /// Unread answers of the caller's connection.
@@ -238,14 +231,8 @@ pub enum EntriesEvent {
     OwnFiles(Option<Box<OwnFiles>>),
     /// Why this node has no room for more data; `None` if it has room again.
     LacksRoom(Option<String>),
-}
-
-/// An event for this stage that has a queue of its own, beside that of the [`EntriesEvent`]s.
-#[derive(Debug)]
-#[non_exhaustive]
-pub enum ExtraEvent {
-    /// The newest answer to a batch has named this entry, and the agenda after it.
-    Agenda(Index, Agenda),
+    /// A new snapshot needs the session table.
+    Capture(Capture),
     /// No effect starts while the receiver lives. It gets whether all that ran have their outcome in
     /// the log.
     FinishEffects(watch::Sender<bool>),
@@ -265,16 +252,12 @@ pub enum ExtraEvent {
     RecomputeUnchecked(Reply<bool>),
     /// What the state machine has listed. `None` if it keeps no failed work.
     FailedWork(Option<Box<Worded<Listing>>>),
-    /// An entry that names its caller. The next [`handle`](super::DigestEntries::handle) takes it.
-    Signed(Signed),
     /// Gets what the log has decided about clients, and whether this node leads and knows all of it.
     Access(Reply<(Arc<Access>, bool)>),
     /// Gets the pauses and the rollbacks, and the newest version.
     Brakes(Reply<(Brakes, Option<Version>)>),
     /// Gets the fence, and the commits of the versions.
     Lineage(Reply<Arc<Lineage>>),
-    /// Whether this node starts an archiver when it leads. After an outage, effects then wait for its first look.
-    HasArchiver(bool),
     /// An archiver has looked for the note of a successor.
     Looked(Option<Box<Succession>>),
     /// Lets the leader perform the effect with this id, although effects are held.
@@ -282,7 +265,6 @@ pub enum ExtraEvent {
     /// The sessions drop the results that they keep for the entries up to this one.
     ForgetResults(Index, Reply<()>),
     /// Removes a node that does not answer. Repeat it until the node is out.
-    #[non_exhaustive]
     Remove {
         /// The node.
         node: NodeId,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{DigestEntries, EntriesActions};
 use crate::consensus::{Index, Input, ReadId, RoleName};
-use crate::pipeline::digest_commits::Read;
+use crate::pipeline::digest_commits::{CommitsEvent, Read};
 
 /// A leader that is greeted proves a new mark if its newest one is this old.
 const RENEWAL_MS: u64 = 100;
@@ -146,8 +146,8 @@ impl DigestEntries {
             return read.end(Err(refusal));
         }
         let id = ReadId(self.fresh_id());
-        self.commits.reads.add(id, read, None);
-        self.commits.reads.confirm(id, index.max(self.commits.applied()));
+        self.commits.handle(CommitsEvent::Read(id, read, None));
+        self.commits.handle(CommitsEvent::ReadConfirmed(id, index.max(self.commits.applied())));
     }
 }
 

@@ -10,6 +10,7 @@ use super::{AgedMark, DigestEntries};
 use crate::consensus::{Index, LogId, NodeId, Raft, Status};
 use crate::control::{self, Findings, Majority, Raised, Said, Standing};
 use crate::membership::starts::{Opener, Start, Testimony};
+use crate::pipeline::digest_commits::CommitsEvent;
 
 /// What two nodes tell each other several times a second, whatever their roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -155,10 +156,9 @@ impl DigestEntries {
             return false;
         }
         self.autopilot.note_refused(peer, false);
-        self.commits.levels.note_of_peer(greeting.level.cluster);
+        self.commits.handle(CommitsEvent::PeerLevel(greeting.level.cluster));
         if let Some((raised, text)) = &greeting.raised {
-            let (checks, view) = self.commits.checks_mut();
-            checks.broken_entry.note_exception(&view, *raised, text, false);
+            self.commits.handle(CommitsEvent::PeerRaised(*raised, text));
         }
         self.reports.highest_applied = self.reports.highest_applied.max(greeting.program.applied);
         let said = self.reports.note(peer, status);

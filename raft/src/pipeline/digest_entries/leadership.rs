@@ -12,6 +12,7 @@ use crate::consensus::{
 };
 use crate::control::{Findings, OwnEntry};
 use crate::membership::autopilot::Autopilot;
+use crate::pipeline::digest_commits::CommitsEvent;
 use crate::pipeline::leadership_transfer::TransferOutcome;
 use crate::pipeline::{Reply, StageError};
 
@@ -56,13 +57,13 @@ impl DigestEntries {
     pub(super) fn run_autopilot(&mut self, actions: &mut EntriesActions) {
         let status = self.status_with_transfer();
         let target = self.autopilot.next_change(&status, self.now);
-        let must_hand_over = self.handover.is_draining
-            || self.autopilot.is_leaving(status.id)
-            || self.commits.checks.checksums.difference.is_some();
+        let copy = self.commits.standing();
+        let must_hand_over =
+            self.handover.is_draining || self.autopilot.is_leaving(status.id) || copy.differs;
         let required = match status.machine {
             // Only a node whose copy works is of any use.
-            _ if self.commits.checks.results.is_stopped() && !must_hand_over => Some(Index(0)),
-            _ if self.commits.execution.wants_successor(self.now) && !must_hand_over => {
+            _ if copy.is_stopped && !must_hand_over => Some(Index(0)),
+            _ if self.commits.execution().wants_successor(self.now) && !must_hand_over => {
                 Some(self.commits.applied())
             }
             MachineState::Broken { given } => Some(given).filter(|_| !must_hand_over),
@@ -76,7 +77,7 @@ impl DigestEntries {
         } else if self.hand_over(&status, required, actions) {
             return;
         } else if status.peers.is_empty() {
-            self.commits.execution.note_no_successor();
+            self.commits.handle(CommitsEvent::NoSuccessor);
         }
         if let Some(successor) = self.admitted_successor(&status) {
             return self.transfer_to(successor, actions);
@@ -93,7 +94,7 @@ impl DigestEntries {
 
     /// Returns a node that can run the commands which this leader refuses, as one of release 0.1.22 does.
     fn admitted_successor(&self, status: &Status) -> Option<NodeId> {
-        self.commits.execution.not_admitted()?;
+        self.commits.execution().not_admitted()?;
         if status.role != RoleName::Leader || status.transferring_to.is_some() {
             return None;
         }
@@ -106,7 +107,8 @@ impl DigestEntries {
 
     /// Stops accepting requests, and transfers leadership.
     pub(super) fn drain(&mut self, actions: &mut EntriesActions) {
-        (self.handover.is_draining, self.commits.checks.results.is_stopping) = (true, true);
+        self.handover.is_draining = true;
+        self.commits.handle(CommitsEvent::Stopping);
         let status = self.status_with_transfer();
         if status.role == RoleName::Leader && !is_reconfiguring(&status) {
             self.hand_over(&status, None, actions);
@@ -145,7 +147,8 @@ impl DigestEntries {
     pub(super) fn unfit_to_lead(&self, status: &Status) -> BTreeSet<NodeId> {
         let differs = |node: &NodeId| self.findings_of(*node).is_some_and(|it| it.differs);
         let voters = status.membership.voters.iter().copied();
-        voters.filter(|node| self.commits.view().marks_results() && differs(node)).collect()
+        let marks_results = self.commits.standing().marks_results;
+        voters.filter(|node| marks_results && differs(node)).collect()
     }
 
     fn findings_of(&self, node: NodeId) -> Option<&Findings> {
@@ -161,7 +164,7 @@ impl DigestEntries {
         let Some(entry) = self.handover.comparison else {
             self.mark_results(actions);
             self.propose(
-                vec![OwnEntry::Compare(self.commits.sessions.machine().to_string())],
+                vec![OwnEntry::Compare(self.commits.sessions().machine().to_string())],
                 actions,
             );
             self.handover.comparison = Some(self.raft().last().index);
@@ -182,17 +185,13 @@ impl DigestEntries {
     pub(super) fn continue_transfer(&mut self, actions: &mut EntriesActions) {
         let Some((successor, until)) = self.handover.next else { return };
         let leads = self.raft().role() == RoleName::Leader;
-        let awaits_results =
-            self.commands_waiting.outstanding() > 0 && self.commits.view().marks_results();
+        let copy = self.commits.standing();
+        let awaits_results = self.commands_waiting.outstanding() > 0 && copy.marks_results;
         if leads && awaits_results && self.now < until {
             return;
         }
-        let is_foreign =
-            self.controllers.results.is_foreign(successor) && self.commits.view().marks_results();
-        if leads
-            && is_foreign
-            && !self.commits.checks.checksums.is_costly()
-            && self.now < until + COMPARISON_TICKS
+        let is_foreign = self.controllers.results.is_foreign(successor) && copy.marks_results;
+        if leads && is_foreign && !copy.is_comparison_costly && self.now < until + COMPARISON_TICKS
         {
             match self.compare_successor(successor, actions) {
                 None => return,
@@ -204,7 +203,7 @@ impl DigestEntries {
         if leads && awaits_results {
             // No mark would cover their results. The next leader answers their retries.
             self.pending.give_up(core(self.raft.as_ref()).commit_index());
-            self.commits.give_up_callers();
+            self.commits.handle(CommitsEvent::LeadershipMoved);
         }
         if leads {
             self.mark_results(actions);

@@ -7,7 +7,7 @@ use protocol::client::QueryError;
 use super::{DigestEntries, EntriesActions, MAX_WAITING_CALLERS};
 use crate::consensus::{Input, ReadId};
 use crate::pipeline::StageError;
-use crate::pipeline::digest_commits::Read;
+use crate::pipeline::digest_commits::{CommitsEvent, Read};
 
 /// Reads that wait for the core.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ impl DigestEntries {
         if self.handover.is_draining || self.is_refused() {
             return Some(StageError::NotLeader { leader: self.other_leader() });
         }
-        let waiting = self.commits.reads.waiting() + self.read_groups.new.len();
+        let waiting = self.commits.waiting_reads() + self.read_groups.new.len();
         (waiting >= MAX_WAITING_CALLERS).then(|| QueryError::Busy.into())
     }
 
@@ -47,7 +47,7 @@ impl DigestEntries {
         let read_index = self.raft().read_index().filter(|_| reads.len() == 1);
         for read in reads {
             let id = ReadId(self.fresh_id());
-            self.commits.reads.add(id, read, read_index);
+            self.commits.handle(CommitsEvent::Read(id, read, read_index));
             group = Some((group.map_or(id, |(first, _)| first), id));
         }
         if let Some((first, last)) = group {

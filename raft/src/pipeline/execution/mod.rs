@@ -12,7 +12,7 @@
 //! waits for running. The runner reads the commands again when it is their turn.
 //!
 //! [`Execution`] does no I/O, and sees neither stage. The stages tell it what has happened (`note_…`), and ask it for the next
-//! order to the tables and the next entry for the log (`next_…`).
+//! request to the tables and the next entry for the log (`next_…`).
 
 mod queue;
 mod runner;
@@ -20,8 +20,8 @@ mod runner;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use protocol::internal::orders::{Order, Ran, Unfit};
 use protocol::machine::versions::Version;
+use protocol::tables::execution::{FailedMigration, Ran, Repetition, RunRequest};
 
 use self::queue::Queue;
 pub(super) use self::queue::Resolved;
@@ -31,7 +31,7 @@ use crate::command::{Command, ResultPart};
 use crate::consensus::{Entry, Index, LogId};
 use crate::session::Sessions;
 
-/// An order keeps within its limits for this many timeouts, until the tables have said for how many.
+/// A request keeps within its limits for this many timeouts, until the tables have said for how many.
 const FIRST_PATIENCE: u64 = 3_600;
 
 /// All that a node knows about the entries between their commit and their apply. Times are in ticks.
@@ -39,14 +39,14 @@ const FIRST_PATIENCE: u64 = 3_600;
 pub(super) struct Execution {
     queue: Queue,
     runner: Runner,
-    /// What the tables have said last: for how many timeouts of the state machine an order may be under way.
+    /// What the tables have said last: for how many timeouts of the state machine a request may be under way.
     patience: Option<u64>,
     /// Why the program does not run, if its tables are connected without it.
     lacks_program: Option<Arc<str>>,
     /// What an operator must do, if the tables call no program because they have run without the edition.
     not_admitted: Option<Arc<str>>,
-    /// The tick of the last order.
-    ordered_at: u64,
+    /// The tick of the last request.
+    requested_at: u64,
     /// Whether the attached state machine knows that the migrations of its version fail.
     knows_of_failure: bool,
     /// The repetition that was in flight when the connection ended. The tables may have applied it.
@@ -129,7 +129,7 @@ impl Execution {
         self.queue.drop_unsent();
     }
 
-    /// The connection has ended, so no order gets its answer.
+    /// The connection has ended, so no request gets its answer.
     pub(super) fn note_detached(&mut self) {
         if let Some(in_flight) = self.queue.end_repetition() {
             self.unconfirmed = in_flight;
@@ -143,13 +143,13 @@ impl Execution {
 
 // What the stages must do.
 impl Execution {
-    /// Returns the order that runs the next batch, if one is due. `entries` returns the log from an index on.
+    /// Returns the request that runs the next batch, if one is due. `entries` returns the log from an index on.
     pub(super) fn next_run(
         &mut self,
         situation: &Situation<'_>,
         applied: Index,
         entries: impl FnOnce(Index) -> Vec<Entry>,
-    ) -> Option<Order> {
+    ) -> Option<RunRequest> {
         let first = self.runner.due(situation, &self.queue)?;
         // The runner cannot see whether the tables lack entries that the queue has not got.
         if first > situation.sessions.last_index() && applied != first.prev() {
@@ -159,7 +159,7 @@ impl Execution {
         assert_eq!(first, applied.next(), "a run begins at the next entry of the tables");
 
         let entries = entries(first);
-        self.runner.begin(situation, &entries).inspect(|_| self.ordered_at = situation.now)
+        self.runner.begin(situation, &entries).inspect(|_| self.requested_at = situation.now)
     }
 
     /// Returns the next result entry for the log. Call [`Self::note_appended`] if the core takes it.
@@ -167,16 +167,16 @@ impl Execution {
         self.runner.next_payload()
     }
 
-    /// Returns the order that tells the `running` version, once, that its migrations have failed.
+    /// Returns the request that tells the `running` version, once, that its migrations have failed.
     pub(super) fn next_go_back(
         &mut self,
         sessions: &Sessions,
         running: Option<Version>,
-    ) -> Option<Order> {
+    ) -> Option<FailedMigration> {
         let unfit = running.zip(sessions.resolution()?.unfit.as_ref());
         let knew = std::mem::replace(&mut self.knows_of_failure, unfit.is_some());
         let (version, reason) = unfit.filter(|_| !knew)?;
-        Some(Order::GoBack(Unfit { version: version.0, reason: reason.clone() }))
+        Some(FailedMigration { version, reason: reason.clone() })
     }
 
     /// Returns the next repetition with its entries. It ends at `stop`. Call it only while no batch is in flight.
@@ -185,10 +185,10 @@ impl Execution {
         sessions: &Sessions,
         stop: Option<Index>,
         now: u64,
-    ) -> Option<(Order, &[Resolved])> {
+    ) -> Option<(Repetition, &[Resolved])> {
         let repetition = self.queue.next_repetition(sessions, stop)?;
-        self.ordered_at = now;
-        Some((Order::Repeat(repetition), self.queue.in_flight()))
+        self.requested_at = now;
+        Some((repetition, self.queue.in_flight()))
     }
 }
 
@@ -219,10 +219,11 @@ impl Execution {
         self.runner.wants_successor(now)
     }
 
-    /// Whether the tables have an order, and may still be keeping within its limits. That is progress.
+    /// Whether the tables have a request, and may still be keeping within its limits. That is progress.
     pub(super) fn is_at_work(&self, now: u64, timeout_ticks: u64) -> bool {
         let patience = self.patience.unwrap_or(FIRST_PATIENCE).saturating_mul(timeout_ticks);
-        (self.runner.is_running() || self.queue.is_repeating()) && now - self.ordered_at < patience
+        (self.runner.is_running() || self.queue.is_repeating())
+            && now - self.requested_at < patience
     }
 
     /// Whether the tables have nothing to do before the log brings a result.

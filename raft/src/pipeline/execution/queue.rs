@@ -5,8 +5,8 @@
 
 use std::collections::VecDeque;
 
-use protocol::internal::orders::{EntryWrites, Repetition, Run};
 use protocol::machine::CommandResult;
+use protocol::tables::execution::{EntryWrites, Repetition, Run};
 
 use crate::command::{Command, Joiner, ResultPart};
 use crate::consensus::{Index, LogId};
@@ -201,7 +201,7 @@ impl Queue {
             first_index: first.index.0,
             last_index: last.index.0,
             last_term: last.term.0,
-            level: sessions.level_at(last.index).into(),
+            level: sessions.level_at(last.index),
             writes,
         })
     }

@@ -13,11 +13,11 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use protocol::client::log::name_of;
-use protocol::internal::brakes::Pause;
-use protocol::internal::orders::{Batch, Cause, Order, PausedSince, Ran};
 use protocol::level::FLOOR;
 use protocol::machine::MAX_PROGRAM_BATCH_COMMANDS;
-use protocol::machine::entries::{EntryBlobBuilder, EntryHeader};
+use protocol::machine::entries::{EntryBatchBuilder, EntryHeader};
+use protocol::tables::brakes::Pause;
+use protocol::tables::execution::{Cause, PausedSince, Ran, RunRequest};
 
 use super::queue::Queue;
 use crate::command::{Command, ResultPart};
@@ -139,8 +139,12 @@ impl Runner {
         is_alone.then_some(situation.last)
     }
 
-    /// Returns the order that runs the first of these entries, which begin with the due one.
-    pub(super) fn begin(&mut self, situation: &Situation<'_>, entries: &[Entry]) -> Option<Order> {
+    /// Returns the request that runs the first of these entries, which begin with the due one.
+    pub(super) fn begin(
+        &mut self,
+        situation: &Situation<'_>,
+        entries: &[Entry],
+    ) -> Option<RunRequest> {
         // The tables have one transaction, so a second run would undo the first one while its result is on its way.
         assert!(matches!(self.state, State::Idle), "one batch is under way at a time");
         assert!(situation.leads_in.is_some(), "only the leader runs the program");
@@ -156,7 +160,7 @@ impl Runner {
             self.early = Some(entries[0].id);
         }
 
-        let mut blob = EntryBlobBuilder::new();
+        let mut blob = EntryBatchBuilder::new();
         let mut runs = 0;
         // An entry of an earlier level runs by the present rules. Nobody has its answer, and its writes name their level.
         assert!(sessions.level() >= FLOOR, "nothing runs before the level has reached the floor");
@@ -183,14 +187,13 @@ impl Runner {
         let budget_ms =
             (ROUNDS * self.round * situation.tick_ms).clamp(MIN_BUDGET_MS, MAX_BUDGET_MS);
         self.state = State::Running { seen, early_in, function: function.unwrap_or_default() };
-        let entries = blob.finish().as_bytes().clone();
         let since = |(function, pause): (Option<&str>, &Pause)| PausedSince {
             function: function.map(str::to_owned),
             since_ms: pause.since_ms,
         };
-        Some(Order::Run(Batch {
+        Some(RunRequest {
             first_index: first.0,
-            entries,
+            entries: blob.finish(),
             given_up,
             budget_ms,
             paused: brakes.functions.keys().cloned().collect(),
@@ -198,7 +201,7 @@ impl Runner {
             pauses: brakes.pauses().map(since).collect(),
             holds_effects: sessions.holds_effects(),
             wants_deeds: false,
-        }))
+        })
     }
 
     /// Takes the answer to the running batch.

@@ -1,25 +1,21 @@
 //! What the state machine reported about itself when it was last attached.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use prost::Message as _;
 use protocol::client::SubmitError;
-use protocol::compat::{Capabilities, MachineRequest, Worded};
-use protocol::internal::orders::{Answer, Order, Piece};
-use protocol::machine::agenda::Agenda;
-use protocol::machine::calls::Call;
-use protocol::machine::surroundings::Surroundings;
+use protocol::compat::Worded;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::{
-    CommandResult, Info, StateMachineServiceClient, Validate, ValidationResult,
+    Capabilities, Info, QuestionError, StateMachineServiceClient, TablesError, Validate,
+    ValidationResult,
 };
-use protocol::wire::MAX_DEADLINE;
+use protocol::tables::functions::Functions;
+use protocol::tables::live::Written;
+use protocol::wire::{Json, MAX_DEADLINE};
 
-use crate::consensus::Index;
 use crate::deadline;
+use crate::pipeline::digest_commits::MachineEvent;
 
 /// Time for the check of a command.
 const VALIDATE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,20 +30,9 @@ pub struct KnownMachine {
     /// Commands of at least this length must be validated.
     pub(crate) validate_from_bytes: Option<u64>,
     pub(crate) can: Capabilities,
-    /// What its program runs on. Empty if it reports nothing.
-    pub(crate) surroundings: Arc<Surroundings>,
-    /// The state survives a restart of the program. If a state machine does not say so, this is
-    /// false until it has reported a durable entry.
+    /// The state survives a restart of the program. A state machine in Rust may show that only after its first sync.
     pub(crate) is_durable: bool,
-    /// Why the program does not run, if its tables are attached without it.
-    pub(crate) lacks_program: Option<Arc<str>>,
-    /// What an operator must do, if its tables were not admitted at that time.
-    pub(super) not_admitted: Option<Arc<str>>,
-    /// Only the leader needs the agenda.
-    pub(crate) is_agenda_wanted: Arc<AtomicBool>,
-    /// From the last answer to a batch: an entry, and the agenda after it.
-    pub(crate) agenda: Option<(Index, Agenda)>,
-    /// The newest connection, and the boot number for its calls.
+    /// The newest connection beside that for commands, and the boot number for its calls.
     pub(super) connection: Option<(StateMachineServiceClient, u64)>,
 }
 
@@ -57,21 +42,20 @@ impl KnownMachine {
             name: Some(info.name.clone()),
             wants_snapshot: info.wants_snapshot,
             validate_from_bytes: Some(info.validate_from_bytes),
-            can: Capabilities::of(&info.name, &info.version),
-            is_durable: info.durable_index > 0,
+            can: info.can,
+            is_durable: info.is_durable,
             connection: Some((client.clone(), boot)),
-            ..KnownMachine::default()
         }
     }
 
-    /// Whether the answer to the next batch shall have the agenda, and the traces. That
-    /// costs a copy of the batch.
-    pub(super) fn tells_agenda(&self) -> bool {
-        self.can.takes_apply_call
-            && self.can.has_agenda
-            && (self.is_agenda_wanted.load(Ordering::Relaxed)
-                || self.can.has_tables
-                || self.surroundings.parts().next().is_some())
+    /// Takes what an answer says about the state machine.
+    pub(super) fn follow(&mut self, event: &MachineEvent) {
+        if let MachineEvent::Applied(applied) = event {
+            self.wants_snapshot = applied.wants_snapshot;
+            self.is_durable |= applied.durable_index > 0;
+        } else if let MachineEvent::Repeated(repeated) = event {
+            self.wants_snapshot = repeated.wants_snapshot;
+        }
     }
 
     /// Refuses requests for the key-value store if this is another state machine. `cluster`: type
@@ -107,35 +91,33 @@ impl KnownMachine {
         limit: Duration,
     ) -> Option<Worded<Listing>> {
         let (client, boot) = self.connection.as_ref()?;
-        let request = MachineRequest::Call(Call::Timers(*boot, selection)).into_query();
-        let invalid = || "its answer is invalid".to_owned();
-        Some(match client.query(deadline(limit), request).await.ok()?.ok()? {
-            CommandResult::Done(bytes) => Listing::from_bytes(bytes).ok_or_else(invalid),
-            CommandResult::Refused(why) => Err(String::from_utf8_lossy(&why).into_owned()),
-            CommandResult::Skipped => Err(invalid()),
-        })
+        match client.timers(deadline(limit), *boot, Json(selection)).await.ok()? {
+            Ok(Json(listing)) => Some(Ok(listing)),
+            Err(QuestionError::Declined(reason)) => Some(Err(reason)),
+            Err(QuestionError::Access(_)) => None,
+        }
     }
 
-    /// Makes a call that its tables answer beside the commands. `None` if it has no tables, or does not answer now.
-    pub(crate) async fn observe(&self, call: Call, limit: Duration) -> Option<Bytes> {
-        let takes_it = self.can.has_tables && self.can.takes_observing_calls;
-        let (client, _) = self.connection.as_ref().filter(|_| takes_it)?;
-        match client.query(deadline(limit), MachineRequest::Call(call).into_query()).await {
-            Ok(Ok(CommandResult::Done(answer))) => Some(answer),
-            Ok(_) | Err(_) => None,
-        }
+    fn tables(&self) -> Option<&(StateMachineServiceClient, u64)> {
+        self.connection.as_ref().filter(|_| self.can.has_tables)
+    }
+
+    /// Returns the numbers of the functions of its program. `None` if it has no tables, or does not answer now.
+    pub(crate) async fn functions(&self, with_queues: bool, limit: Duration) -> Option<Functions> {
+        let (client, _) = self.tables()?;
+        Some(client.functions(deadline(limit), with_queues).await.ok()?.ok()?.0)
+    }
+
+    /// Waits a while for writes beyond this count. `None` if it has no tables, or does not answer now.
+    pub(crate) async fn await_writes(&self, count: u64, limit: Duration) -> Option<Written> {
+        let (client, _) = self.tables()?;
+        client.await_writes(deadline(limit), count).await.ok()?.ok()
     }
 
     /// Lets its tables end the attempts at effects that have limits. Waits at most for `limit`.
     pub(crate) async fn interrupt_effects(&self, limit: Duration) {
-        let takes_it = self.can.has_tables;
-        if let Some((client, boot)) = self.connection.as_ref().filter(|_| takes_it) {
-            let piece = Piece::of(&Order::InterruptEffects(true).into_bytes(), 0, *boot);
-            drop(
-                client
-                    .query(deadline(limit), MachineRequest::Call(Call::Order(piece)).into_query())
-                    .await,
-            );
+        if let Some((client, boot)) = self.tables() {
+            drop(client.interrupt_effects(deadline(limit), *boot).await);
         }
     }
 
@@ -144,21 +126,19 @@ impl KnownMachine {
         let Some((client, boot)) = &self.connection else {
             return Some("the state machine is not attached".to_owned());
         };
-        let request = MachineRequest::Call(Call::Order(Piece::of(
-            &Order::Purge(writes).into_bytes(),
-            0,
-            *boot,
-        )))
-        .into_query();
-        let answer = match client.query(deadline(MAX_DEADLINE), request).await {
-            Ok(Ok(CommandResult::Done(piece))) => Piece::decode(piece).ok().map(|it| it.bytes),
-            Ok(_) | Err(_) => None,
+        let is_purged = if writes {
+            client.purge(deadline(MAX_DEADLINE), *boot).await.map(|answer| answer.map(|()| true))
+        } else {
+            client.is_purged(deadline(MAX_DEADLINE), *boot).await
         };
-        match answer.as_ref().and_then(|it| Answer::from_bytes(it.clone())) {
-            Some(Answer::NotPurged(why)) => Some(why),
-            _ if answer.is_some_and(|it| it.is_empty()) => None,
-            Some(_) | None => Some("its state machine has ended, or does not answer".to_owned()),
-        }
+
+        let reason = match is_purged {
+            Ok(Ok(true)) => return None,
+            Ok(Ok(false)) => "its state machine has restarted, or was restored, during the purge",
+            Ok(Err(TablesError::Storage(reason))) => return Some(reason),
+            Ok(Err(_)) | Err(_) => "its state machine has ended, or does not answer",
+        };
+        Some(reason.to_owned())
     }
 
     /// Lets the state machine check a command.

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::compat::MachineRequest;
-use protocol::machine::{AccessError, QueryError, StateMachineServiceClient};
+use protocol::machine::StateMachineServiceClient;
 use tarpc::client::RpcError;
 
 use crate::chores::next_round;
@@ -15,8 +14,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pings the process after a pause. Returns whether its state machine runs.
 pub(super) async fn next_ping(client: &StateMachineServiceClient) -> Result<bool, RpcError> {
     next_round(PING_INTERVAL).await;
-    let answer = client.query(deadline(PING_TIMEOUT), MachineRequest::Ping.into_query()).await?;
-    Ok(answer != Err(QueryError::Access(AccessError::Stopping)))
+    client.ping(deadline(PING_TIMEOUT)).await
 }
 
 /// Waits for a call whose time depends on the size of the state, while the process answers pings.

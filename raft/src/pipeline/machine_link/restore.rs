@@ -6,6 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use protocol::level::Level;
 use protocol::machine::{
     AccessError, BeginRestore, FinishRestore, RestoreError, Restoring, StateMachineServiceClient,
     WriteRestore,
@@ -13,7 +14,8 @@ use protocol::machine::{
 use protocol::wire::MAX_DEADLINE;
 use tarpc::client::RpcError;
 
-use super::{CallResult, Down};
+use super::Down;
+use super::calls::CallResult;
 use crate::consensus::{Index, LogId, SnapshotMeta, Term};
 use crate::deadline;
 use crate::pipeline::digest_commits::MachineEvent;
@@ -60,12 +62,14 @@ pub(super) async fn restore(
     client: StateMachineServiceClient,
     boot: u64,
     meta: SnapshotMeta,
+    level: Option<Level>,
     source: Arc<dyn SnapshotSource>,
 ) -> CallResult {
     let last = meta.last;
     tracing::info!(snapshot = %last, "restoring the state machine");
     let pieces = blocking(move || source.open(&meta)).await?;
-    let request = BeginRestore { boot, applied_term: last.term.0, applied_index: last.index.0 };
+    let request =
+        BeginRestore { boot, applied_term: last.term.0, applied_index: last.index.0, level };
     let begun = checked(client.begin_restore(deadline(MAX_DEADLINE), request).await)?;
     let (restore, mut offset) = (begun.restore, 0);
     expect(begun, restore, offset)?;
@@ -88,7 +92,7 @@ pub(super) async fn restore(
         return Err(Down::Refused(reason));
     }
     tracing::info!(snapshot = %last, bytes = offset, "state machine restored");
-    Ok(MachineEvent::Restored { applied }.into())
+    Ok(MachineEvent::Restored { applied })
 }
 
 async fn read(mut pieces: SnapshotPieces) -> Result<(SnapshotPieces, Option<Bytes>), Down> {

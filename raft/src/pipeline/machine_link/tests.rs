@@ -2,7 +2,7 @@ use std::io::Cursor;
 use std::sync::Mutex;
 
 use bytes::Bytes;
-use protocol::machine::entries::{EntryBlob, EntryBlobBuilder, EntryHeader, EntryKind};
+use protocol::machine::entries::{EntryBatch, EntryBatchBuilder, EntryHeader, EntryKind};
 use protocol::machine::snapshot::SnapshotReader;
 use protocol::machine::versions::{Offer, Report, Version};
 use protocol::wire::Listener;
@@ -175,8 +175,8 @@ impl World {
 /// Last entry of the requested snapshot.
 const LAST: LogId = LogId { term: Term(4), index: Index(7) };
 
-fn batch(command: &[u8]) -> EntryBlob {
-    let mut blob = EntryBlobBuilder::default();
+fn batch(command: &[u8]) -> EntryBatch {
+    let mut blob = EntryBatchBuilder::default();
     let (kind, term) = (EntryKind::Command, LAST.term.0);
     blob.push(&EntryHeader { kind, term, time_ms: 0, session: 0, sequence: 0 }, command);
     blob.finish()

@@ -5,12 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::compat::{Capabilities, Worded};
-use protocol::internal::{FITS_QUERY, brakes::LACKING_QUERY};
+use protocol::compat::Worded;
 use protocol::machine::versions::{self, Offer, Version, VersionServiceClient};
 use protocol::machine::{
-    self as contract, Attach, AttachError, CONTRACT_VERSION, CommandResult, PROGRAM_TYPE, Query,
-    StateMachineServiceClient,
+    self as contract, AttachError, PROGRAM_TYPE, StateMachineServiceClient, TablesError,
 };
 use protocol::wire::{ConnectError, Connection, Endpoint, MAX_DEADLINE};
 use tarpc::client::RpcError;
@@ -26,7 +24,7 @@ pub use crate::control::{OwnFiles, Trial};
 use crate::deadline;
 use crate::pipeline::ask;
 use crate::pipeline::digest_commits::CommitsStatus;
-use crate::pipeline::digest_entries::ExtraEvent;
+use crate::pipeline::digest_entries::EntriesEvent;
 use crate::snapshots::storage::StoredSnapshot;
 
 /// The status of the second stage changes with each batch, so these tasks look at it only this often. But commands
@@ -42,7 +40,6 @@ const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_mins(1);
 const RECOMPUTE: &str = "If the new version gives old commands the same answers, let it run them: \
                          outrigger upgrade --recompute";
-const INCOMPARABLE: &str = "it cannot be compared with the tables of the node";
 const REPAIR: &str =
     "It must still apply entries from before level 9, so give it back its libraries";
 
@@ -60,6 +57,8 @@ pub(crate) enum TrialError {
          --state-machine-flags=--versions=false"
     )]
     ForeignFiles,
+    #[error("it cannot be compared with the tables of the node")]
+    Incomparable,
     /// As `state-machine` says it.
     #[error("{0}")]
     Failed(String),
@@ -78,7 +77,7 @@ pub(crate) struct VersionLink {
     pub(crate) newest_snapshot: Box<dyn Fn() -> Option<StoredSnapshot> + Send + Sync>,
     pub(crate) snapshot_requests: mpsc::Sender<oneshot::Sender<Worded<StoredSnapshot>>>,
     pub(crate) status: watch::Receiver<CommitsStatus>,
-    pub(crate) stage: mpsc::Sender<ExtraEvent>,
+    pub(crate) stage: mpsc::Sender<EntriesEvent>,
     /// `None` while `state-machine` keeps no versions, or does not run.
     pub(crate) own: watch::Sender<Option<OwnFiles>>,
 }
@@ -207,7 +206,7 @@ impl VersionLink {
     /// none does any more. That ends no running trial: clients may send such entries all the time.
     pub(super) async fn try_offer(&self, socket: &Path, offer: Offer, replaces: Version) {
         let report = |outcome| self.set_trial(Some(Trial { offer, replaces, outcome }));
-        let (version, brakes) = (offer.version, ask(&self.stage, ExtraEvent::Brakes).await);
+        let (version, brakes) = (offer.version, ask(&self.stage, EntriesEvent::Brakes).await);
         if brakes.is_some_and(|it| it.0.barred.contains(&version)) {
             self.until(|now| offer.by_operator && now.versions.needed == Some(replaces)).await;
         }
@@ -242,9 +241,14 @@ impl VersionLink {
     /// Whether the version starts, and has nothing to do to the tables. Its trial then needs no copy of them.
     async fn fits_as_it_is(&self, socket: &Path, version: Version) -> bool {
         self.until(|now| now.poison.is_some() || self.is_settled(now)).await;
-        let ask = || ask_trial(socket, self.identity, version, FITS_QUERY);
-        self.only_repeats().await == Some(true)
-            && matches!(ask().await, Ok(CommandResult::Done(fits)) if fits == "true")
+        if self.only_repeats().await != Some(true) {
+            return false;
+        }
+        let Ok((_owner, client)) = start_tables(socket, self.identity, version).await else {
+            return false;
+        };
+        let fits = client.fits_tables(deadline(MAX_DEADLINE), self.identity.boot).await;
+        matches!(fits, Ok(Ok(true)))
     }
 
     fn cannot_run(&self) -> bool {
@@ -280,7 +284,7 @@ impl VersionLink {
     }
 
     async fn only_repeats(&self) -> Option<bool> {
-        ask(&self.stage, ExtraEvent::AskOnlyRepeats).await.flatten()
+        ask(&self.stage, EntriesEvent::AskOnlyRepeats).await.flatten()
     }
 
     async fn save_state(&self) -> Result<SnapshotMeta, TrialError> {
@@ -299,31 +303,36 @@ impl VersionLink {
         version: Version,
         snapshot: Option<SnapshotMeta>,
     ) -> Result<(), TrialError> {
-        let RaftIdentity { cluster, node, boot } = self.identity;
         let (_owner, client) = open_trial(socket, self.identity, version).await?;
         let cluster_machine = Arc::clone(&self.status.borrow().cluster_machine);
-        let attach = async || {
-            let request = Attach { contract: CONTRACT_VERSION, cluster, node: node.0, boot };
-            match client.attach(deadline(MAX_DEADLINE), request).await? {
-                Ok(info) if cluster_machine.is_empty() || info.name == *cluster_machine => Ok(()),
-                Ok(info) => Err(TrialError::OtherMachine {
-                    ours: info.name,
-                    cluster: Arc::clone(&cluster_machine),
-                }),
-                Err(AttachError::NotRunning { reason, .. }) => Err(failed(&reason)),
-                Err(AttachError::NoRecord { .. }) => Err(TrialError::ForeignFiles),
-                Err(refused) => Err(TrialError::Failed(refused.to_string())),
-            }
+        let attach = async || match client
+            .attach(deadline(MAX_DEADLINE), self.identity.attach_request())
+            .await?
+        {
+            Ok(info) if cluster_machine.is_empty() || info.name == *cluster_machine => Ok(()),
+            Ok(info) => Err(TrialError::OtherMachine {
+                ours: info.name,
+                cluster: Arc::clone(&cluster_machine),
+            }),
+            Err(AttachError::NoRecord { .. }) => Err(TrialError::ForeignFiles),
+            Err(refused) => Err(refused.into()),
         };
         attach().await?;
         let Some(meta) = snapshot else { return Ok(()) };
-        let reason =
-            match restore::restore(client.clone(), boot, meta, Arc::clone(&self.snapshots)).await {
-                Ok(_) => return Ok(()),
-                Err(Down::Broken(reason) | Down::Refused(reason)) => reason,
-                Err(_ended) => attach().await.map(|()| contract::failure::ENDED.to_owned())?,
-            };
-        Err(failed(&reason))
+        let reason = match restore::restore(
+            client.clone(),
+            self.identity.boot,
+            meta,
+            None,
+            Arc::clone(&self.snapshots),
+        )
+        .await
+        {
+            Ok(_) => return Ok(()),
+            Err(Down::Broken(reason) | Down::Refused(reason)) => reason,
+            Err(_ended) => attach().await.map(|()| contract::failure::ENDED.to_owned())?,
+        };
+        Err(TrialError::Failed(reason))
     }
 }
 
@@ -340,23 +349,15 @@ async fn open_trial(
     Ok((owner, trial.client))
 }
 
-/// Starts a version without data, and asks its tables.
-async fn ask_trial(
+/// Starts a version with tables, but without data.
+async fn start_tables(
     socket: &Path,
-    identity @ RaftIdentity { cluster, node, boot }: RaftIdentity,
+    identity: RaftIdentity,
     version: Version,
-    query: &'static str,
-) -> Result<CommandResult, TrialError> {
-    let (_owner, client) = open_trial(socket, identity, version).await?;
-    let request = Attach { contract: CONTRACT_VERSION, cluster, node: node.0, boot };
-    match client.attach(deadline(MAX_DEADLINE), request).await? {
-        Ok(info) if Capabilities::of(&info.name, &info.version).has_tables => {}
-        Ok(_) => return Err(failed(INCOMPARABLE)),
-        Err(AttachError::NotRunning { reason, .. }) => return Err(failed(&reason)),
-        Err(refused) => return Err(TrialError::Failed(refused.to_string())),
-    }
-    let query = Query { boot, min_applied_index: 0, query: query.into() };
-    client.query(deadline(MAX_DEADLINE), query).await?.map_err(|_refused| failed(INCOMPARABLE))
+) -> Result<(Connection<VersionServiceClient>, StateMachineServiceClient), TrialError> {
+    let (owner, client) = open_trial(socket, identity, version).await?;
+    let info = client.attach(deadline(MAX_DEADLINE), identity.attach_request()).await??;
+    if info.can.has_tables { Ok((owner, client)) } else { Err(TrialError::Incomparable) }
 }
 
 /// Starts a version with tables beside the state machine at this socket. Returns what the node's tables have had, and it lacks.
@@ -365,14 +366,21 @@ pub(crate) async fn try_start(
     identity: RaftIdentity,
     version: Version,
 ) -> Result<Vec<String>, TrialError> {
-    match ask_trial(&versions::socket_beside(machine), identity, version, LACKING_QUERY).await? {
-        CommandResult::Done(json) if let Ok(all) = serde_json::from_slice(&json) => Ok(all),
-        CommandResult::Refused(why) => Err(failed(&String::from_utf8_lossy(&why))),
-        CommandResult::Done(_) | CommandResult::Skipped => Err(failed(INCOMPARABLE)),
+    let (_owner, client) =
+        start_tables(&versions::socket_beside(machine), identity, version).await?;
+    match client.missing_migrations(deadline(MAX_DEADLINE), identity.boot).await? {
+        Ok(missing) => Ok(missing),
+        Err(TablesError::Storage(reason)) => Err(TrialError::Failed(reason)),
+        Err(_) => Err(TrialError::Incomparable),
     }
 }
 
-/// The program of a trial does not restart.
-fn failed(reason: &str) -> TrialError {
-    TrialError::Failed(reason.trim_end_matches(contract::failure::RESTARTS).to_owned())
+impl From<AttachError> for TrialError {
+    fn from(error: AttachError) -> Self {
+        // Its whole text would say that the program restarts, which that of a trial does not.
+        let AttachError::NotRunning(failure) = error else {
+            return Self::Failed(error.to_string());
+        };
+        Self::Failed(failure.reason)
+    }
 }

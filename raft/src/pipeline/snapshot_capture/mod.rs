@@ -24,10 +24,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::backoff::Backoff;
 use crate::consensus::{NodeId, SnapshotMeta};
-use crate::counters::Metrics;
 use crate::membership::node::Node;
+use crate::observe::counters::Metrics;
+use crate::observe::reports::Reports;
 use crate::pipeline::ask;
-use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus};
+use crate::pipeline::digest_commits::CommitsStatus;
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::KnownMachine;
 use crate::session::SessionTable;
@@ -68,8 +69,6 @@ pub struct Snapshotter {
     pub node: Arc<Node>,
     /// Queue of the first pipeline stage.
     pub inbox: mpsc::Sender<EntriesEvent>,
-    /// Queue of the second pipeline stage.
-    pub commits: mpsc::Sender<CommitsEvent>,
     /// Status of the second pipeline stage.
     pub status: watch::Receiver<CommitsStatus>,
     /// Endpoint of the state machine.
@@ -86,6 +85,8 @@ pub struct Snapshotter {
     pub bytes_per_s: Option<u64>,
     /// Counters. They include the growth of the log since the last snapshot.
     pub metrics: Arc<Metrics>,
+    /// Gets how the snapshots fare.
+    pub reports: Arc<Reports>,
 }
 
 impl Snapshotter {
@@ -137,7 +138,7 @@ impl Snapshotter {
             let taken = self.take_and_count_seconds(&is_urgent, &relabelling).await;
             // An operator may have got the last snapshot again, in no time.
             took = planned.take().map(|_| begun.elapsed()).filter(|_| taken.is_ok()).or(took);
-            self.metrics.snapshot_running_s.store(0, Ordering::Relaxed);
+            self.reports.snapshot_running_s.store(0, Ordering::Relaxed);
             is_owed = was_due && taken.is_err();
             match &taken {
                 Ok(_) => {
@@ -154,7 +155,7 @@ impl Snapshotter {
                 }
             }
             let answer = taken.map_err(|error| error.to_string());
-            self.metrics.snapshot_failure.send_replace(answer.as_ref().err().cloned());
+            self.reports.snapshot_failure.send_replace(answer.as_ref().err().cloned());
             requests.drain(..).for_each(|request| drop(request.send(answer.clone())));
         }
     }
@@ -202,7 +203,7 @@ impl Snapshotter {
             let begun = Instant::now();
             loop {
                 sleep(CHECK_INTERVAL).await;
-                self.metrics.snapshot_running_s.store(begun.elapsed().as_secs(), Ordering::Relaxed);
+                self.reports.snapshot_running_s.store(begun.elapsed().as_secs(), Ordering::Relaxed);
             }
         };
         tokio::select! {

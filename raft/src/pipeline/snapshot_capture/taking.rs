@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use protocol::machine::snapshot::Relabel;
 use protocol::machine::{
-    self as contract, Attach, BeginSnapshot, CONTRACT_VERSION, ReadSnapshot, SnapshotChunk,
-    SnapshotInfo, StateMachineServiceClient,
+    self as contract, Attach, BeginSnapshot, ReadSnapshot, SnapshotChunk, SnapshotInfo,
+    StateMachineServiceClient,
 };
 use protocol::task::spawn_blocking;
 use protocol::wire::MAX_DEADLINE;
@@ -19,7 +19,7 @@ use super::{Label, Relabelling, Snapshotter};
 use crate::consensus::{Index, LogId, SnapshotMeta, Term};
 use crate::deadline;
 use crate::pipeline::ask;
-use crate::pipeline::digest_commits::{Capture, CaptureRefused, CommitsEvent};
+use crate::pipeline::digest_commits::{Capture, CaptureRefused};
 use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::while_alive;
 use crate::session::SessionTable;
@@ -112,7 +112,7 @@ impl Snapshotter {
         let connection =
             contract::connect(&self.machine, cluster, node, boot, CONNECT_TIMEOUT).await;
         let client = connection.map_err(|error| no_answer("connection", &error))?.client;
-        let attach = Attach { contract: CONTRACT_VERSION, cluster, node, boot };
+        let attach = Attach::new(cluster, node, boot);
         let call = client.attach(deadline(ATTACH_TIMEOUT), attach);
         let info = answered("attach", while_alive(&client, call).await)?;
         Ok((client, Index(info.applied_index)))
@@ -140,7 +140,7 @@ impl Snapshotter {
         at_least: Index,
         mut is_urgent: watch::Receiver<bool>,
     ) -> Result<SessionTable, TakeError> {
-        let event = |reply| CommitsEvent::Capture(Capture { at_least, reply });
+        let event = |reply| EntriesEvent::Capture(Capture { at_least, reply });
         let given_up = async {
             is_urgent.wait_for(|is_urgent| *is_urgent).await.ok()?;
             sleep(URGENT_CAPTURE_TIMEOUT).await;
@@ -148,7 +148,7 @@ impl Snapshotter {
         };
         tokio::select! {
             biased;
-            table = ask(&self.commits, event) => Ok(table.ok_or(if self.commits.is_closed() { STOPPING } else { UNCHECKED })??),
+            table = ask(&self.inbox, event) => Ok(table.ok_or(if self.inbox.is_closed() { STOPPING } else { UNCHECKED })??),
             Some(error) = given_up => Err(error),
         }
     }

@@ -11,20 +11,21 @@ use super::Listeners;
 use super::wires::{CommonEnds, MachineEnds, PipelineEnds, SnapshotterEnds};
 use crate::api::calls::ClientServer;
 use crate::api::connection_limits::ConnectionLimits;
-use crate::api::handles::{Handles, MAX_SESSION_OPENINGS, Shared};
+use crate::api::handles::{Handles, MAX_SESSION_OPENINGS};
 use crate::api::operator::OperatorServer;
 use crate::api::store::StoreClient;
 use crate::api::{etcd, http, rpc};
 use crate::consensus::{Index, NodeId};
-use crate::counters::Metrics;
 use crate::membership::node::Node;
+use crate::observe::counters::Metrics;
+use crate::observe::reports::Reports;
 use crate::peer::gossip_link::{self, GossipView};
 use crate::peer::leaving::Leaver;
 use crate::peer::peer_search::{Introductions, PeerSearch};
 use crate::peer::peers::Peers;
 use crate::peer::snapshot_transfer::{Receiver, Senders, SendersContext};
 use crate::pipeline::digest_commits::CommitsStatus;
-use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent, ExtraEvent};
+use crate::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 use crate::pipeline::local_snapshots::LocalSnapshots;
 use crate::pipeline::machine_link::versions::VersionLink;
 use crate::pipeline::machine_link::{self, RaftIdentity, notices};
@@ -40,19 +41,20 @@ pub(super) struct Parts {
     pub(super) config: Config,
     pub(super) node: Arc<Node>,
     pub(super) metrics: Arc<Metrics>,
+    pub(super) reports: Arc<Reports>,
     pub(super) common: CommonEnds,
     pub(super) local_snapshots: LocalSnapshots,
 }
 
 impl Parts {
     /// Returns what the handlers of requests hold. They see this `status` of the second stage.
-    pub(super) fn shared(
+    pub(super) fn handles(
         &self,
         peers: &Peers,
         status: watch::Receiver<CommitsStatus>,
         introductions: Introductions,
-    ) -> Shared {
-        let Self { config, node, metrics, common, local_snapshots } = self;
+    ) -> Handles {
+        let Self { config, node, metrics, reports, common, local_snapshots } = self;
         let receiver = Receiver::new(
             local_snapshots.clone(),
             Arc::clone(node),
@@ -60,7 +62,7 @@ impl Parts {
             Arc::clone(metrics),
         );
 
-        Shared {
+        Handles {
             session_openings: Arc::new(Semaphore::new(MAX_SESSION_OPENINGS)),
             node: Arc::clone(node),
             inbox: common.inbox.clone(),
@@ -81,6 +83,7 @@ impl Parts {
             access: config.access.clone(),
             key_file: config.key_file.clone(),
             metrics: Arc::clone(metrics),
+            reports: Arc::clone(reports),
             watchers: Arc::default(),
             last_overview: Arc::default(),
             quota_bytes: config.quota_bytes,
@@ -105,7 +108,7 @@ impl Launch {
         ends: PipelineEnds,
         ending: Ending,
     ) -> task::Id {
-        let Parts { config, node, metrics, common, local_snapshots } = &self.parts;
+        let Parts { config, node, metrics, common, local_snapshots, .. } = &self.parts;
         let senders = Senders::new(SendersContext {
             node: Arc::clone(node),
             local_snapshots: local_snapshots.clone(),
@@ -123,7 +126,9 @@ impl Launch {
             peers,
             senders,
             keep_trailing_bytes: config.keep_trailing_bytes,
-            commits: ends.commits,
+            link: ends.link,
+            calls: ends.calls,
+            pleas: ends.pleas,
             status: ends.status,
             leader: ends.leader,
             committed: ends.committed,
@@ -131,7 +136,7 @@ impl Launch {
             metrics: Arc::clone(metrics),
         };
         let reports = Arc::clone(&self.handles.reports);
-        self.tasks.spawn(pipeline.run(ends.extras, reports, ending, common.stopping.clone()))
+        self.tasks.spawn(pipeline.run(reports, ending, common.stopping.clone()))
     }
 
     pub(super) fn stop_and_leave(
@@ -160,14 +165,13 @@ impl Launch {
         mode: watch::Receiver<RunMode>,
         drained: watch::Receiver<Index>,
     ) {
-        let Parts { config, node, metrics, common, local_snapshots } = &self.parts;
+        let Parts { config, node, metrics, common, local_snapshots, .. } = &self.parts;
         let (is_urgent, urgency) = watch::channel(false);
 
         let snapshotter = Snapshotter {
             store: local_snapshots.store().clone(),
             node: Arc::clone(node),
             inbox: common.inbox.clone(),
-            commits: ends.commits,
             status: self.handles.commits.clone(),
             machine: config.state_machine.clone(),
             leader: common.leader.clone(),
@@ -176,6 +180,7 @@ impl Launch {
             schedule: config.snapshot_schedule,
             bytes_per_s: config.snapshot_bytes_per_s,
             metrics: Arc::clone(metrics),
+            reports: Arc::clone(&self.handles.reports),
         };
         self.tasks.spawn(snapshotter.run(urgency, ends.relabelling));
 
@@ -197,10 +202,9 @@ impl Launch {
         let Parts { config, node, common, local_snapshots, .. } = &self.parts;
 
         // The link must see the real status, also during a replay.
-        let shared = Shared { commits: common.status.clone(), ..Shared::clone(&self.handles) };
+        let shared = Handles { commits: common.status.clone(), ..Handles::clone(&self.handles) };
         self.tasks.spawn(feed_machine(
             config.state_machine.clone(),
-            common.extra_events.clone(),
             shared,
             has_empty_log.then(|| common.committed.clone()),
             local_snapshots.clone(),
@@ -343,8 +347,7 @@ async fn find_peers(
 /// a loaded cluster begins with a snapshot.
 async fn feed_machine(
     machine: Endpoint,
-    stage: mpsc::Sender<ExtraEvent>,
-    Shared { node, inbox, snapshot_requests, commits: status, .. }: Shared,
+    Handles { node, inbox, snapshot_requests, commits: status, .. }: Handles,
     first_commit: Option<watch::Receiver<Index>>,
     local_snapshots: LocalSnapshots,
     MachineEnds { calls, events, known }: MachineEnds,
@@ -368,7 +371,7 @@ async fn feed_machine(
         newest_snapshot: Box::new(move || store.newest()),
         snapshot_requests,
         status,
-        stage,
+        stage: inbox.clone(),
         own,
     };
 

@@ -13,7 +13,6 @@ use crate::membership::starts::Starts;
 use crate::peer::leaving::LEAVE_REQUEST_INTERVAL;
 use crate::pipeline::digest_commits::{self, DigestCommits, Passed};
 use crate::pipeline::digest_entries::DigestEntries;
-use crate::pipeline::digest_entries::ExtraEvent;
 use crate::process::drain::ARCHIVER_VARIABLE;
 use crate::process::replay::scratch_time_ms;
 use crate::process::tasks::in_ms;
@@ -67,9 +66,8 @@ pub(super) fn build(
         .with_machine_timeout(ticks(digest_commits::MACHINE_TIMEOUT))
         .with_compare_interval(config.compare_interval.map(ticks));
 
-    let mut entries = entries_stage(config, node, restored, commits);
-    entries.handle_extra(ExtraEvent::HasArchiver(std::env::var_os(ARCHIVER_VARIABLE).is_some()));
-    entries
+    entries_stage(config, node, restored, commits)
+        .with_archiver(std::env::var_os(ARCHIVER_VARIABLE).is_some())
         .with_level_hold(holds_level)
         .with_logged_level(logged_level)
         .awaiting_machine()

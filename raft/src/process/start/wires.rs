@@ -10,11 +10,11 @@ use tokio::sync::{mpsc, watch};
 use crate::consensus::{Index, NodeId};
 use crate::fatal::FatalError;
 use crate::peer::gossip_link::GossipView;
-use crate::pipeline::digest_commits::{CommitsEvent, CommitsStatus, LinkCall, LinkEvent};
-use crate::pipeline::digest_entries::{EntriesEvent, ExtraEvent};
+use crate::pipeline::digest_commits::{CommitsStatus, MachineCall, MachineEvent};
+use crate::pipeline::digest_entries::EntriesEvent;
 use crate::pipeline::machine_link::KnownMachine;
 use crate::pipeline::snapshot_capture::{MAX_SNAPSHOT_REQUESTS, Relabelling, SnapshotRequest};
-use crate::process::tasks::{Extras, QUEUE_EVENTS, Synced};
+use crate::process::tasks::{QUEUE_EVENTS, Synced};
 
 /// Calls that wait for the connection to the state machine.
 const QUEUE_CALLS: usize = 64;
@@ -38,9 +38,8 @@ pub(super) struct Wires {
 
 /// The ends that any task can copy.
 pub(super) struct CommonEnds {
-    /// The two queues of the first stage.
+    /// The queue of the first stage.
     pub(super) inbox: mpsc::Sender<EntriesEvent>,
-    pub(super) extra_events: mpsc::Sender<ExtraEvent>,
     pub(super) snapshot_requests: mpsc::Sender<SnapshotRequest>,
     pub(super) failed: mpsc::Sender<FatalError>,
     /// The status of the second stage, also while a replay hides it from the handlers.
@@ -56,8 +55,9 @@ pub(super) struct CommonEnds {
 /// The ends of the task of the two stages.
 pub(super) struct PipelineEnds {
     pub(super) inbox: mpsc::Receiver<EntriesEvent>,
-    pub(super) commits: mpsc::Receiver<CommitsEvent>,
-    pub(super) extras: Extras,
+    pub(super) link: mpsc::Receiver<MachineEvent>,
+    pub(super) calls: mpsc::Sender<MachineCall>,
+    pub(super) pleas: mpsc::Sender<(NodeId, Plea)>,
     pub(super) status: watch::Sender<CommitsStatus>,
     pub(super) leader: watch::Sender<Option<NodeId>>,
     pub(super) committed: watch::Sender<Index>,
@@ -66,21 +66,18 @@ pub(super) struct PipelineEnds {
 pub(super) struct SnapshotterEnds {
     pub(super) relabelling: Arc<Relabelling>,
     pub(super) requests: mpsc::Receiver<SnapshotRequest>,
-    pub(super) commits: mpsc::Sender<CommitsEvent>,
 }
 
 /// The ends of the link to the state machine.
 pub(super) struct MachineEnds {
-    pub(super) calls: mpsc::Receiver<LinkCall>,
-    pub(super) events: mpsc::Sender<LinkEvent>,
+    pub(super) calls: mpsc::Receiver<MachineCall>,
+    pub(super) events: mpsc::Sender<MachineEvent>,
     pub(super) known: watch::Sender<KnownMachine>,
 }
 
 impl Wires {
     pub(super) fn new(first_status: CommitsStatus) -> Self {
         let (to_inbox, inbox) = mpsc::channel(QUEUE_EVENTS);
-        let (to_extra_events, extra_events) = mpsc::channel(QUEUE_EVENTS);
-        let (to_commits, commits) = mpsc::channel(QUEUE_EVENTS);
         let (to_link_events, link_events) = mpsc::channel(QUEUE_EVENTS);
         let (to_calls, calls) = mpsc::channel(QUEUE_CALLS);
         let (to_snapshot_requests, snapshot_requests) = mpsc::channel(MAX_SNAPSHOT_REQUESTS);
@@ -95,16 +92,8 @@ impl Wires {
         let (gossip_view, gossip_view_seen) = watch::channel(GossipView::default());
         let (stop, stopping) = watch::channel(false);
 
-        let extras = Extras {
-            queue: extra_events,
-            link: link_events,
-            calls: to_calls,
-            machine: machine_seen.clone(),
-            pleas: to_pleas,
-        };
         let common = CommonEnds {
             inbox: to_inbox,
-            extra_events: to_extra_events,
             snapshot_requests: to_snapshot_requests,
             failed: to_failures,
             status: status_seen,
@@ -117,10 +106,17 @@ impl Wires {
         };
         Self {
             common,
-            pipeline: PipelineEnds { inbox, commits, extras, status, leader, committed },
+            pipeline: PipelineEnds {
+                inbox,
+                link: link_events,
+                calls: to_calls,
+                pleas: to_pleas,
+                status,
+                leader,
+                committed,
+            },
             snapshotter: SnapshotterEnds {
                 requests: snapshot_requests,
-                commits: to_commits,
                 relabelling: Arc::default(),
             },
             machine: MachineEnds { calls, events: to_link_events, known: machine },

@@ -13,8 +13,7 @@ use std::time::{Duration, Instant};
 
 use protocol::compat::Worded;
 use protocol::machine::PROGRAM_TYPE;
-use protocol::machine::calls::Trace;
-use protocol::machine::surroundings::Surroundings;
+use protocol::machine::Trace;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::Version;
 use serde::de::DeserializeOwned;
@@ -22,7 +21,7 @@ use serde::de::DeserializeOwned;
 use super::held::Held;
 use super::snapshot::{ReceivedState, RestoredState, SnapshotStream};
 use super::timing::Timing;
-use crate::machine::any::forward;
+use crate::machine::hosted::forward;
 use crate::machine::mishaps::Mishaps;
 use crate::machine::{
     Agenda, Attachment, Attempt, Bytes, Callers, CommandResult, Comparable, Effect, Entry, Listed,
@@ -351,7 +350,6 @@ impl<L: Launcher> Machine for Program<L> {
     }
 
     forward! { &Self, instance:
-        surroundings() -> Surroundings;
         is_running() -> bool;
         poison() -> Option<u64>;
         validate_from_bytes() -> u64;

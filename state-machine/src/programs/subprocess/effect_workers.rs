@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 use protocol::compat::lacks_effect;
 use protocol::machine::agenda::{Attempt, Effect, MAX_RUNNING_EFFECTS};
-use protocol::machine::inspection::WorkKind;
 use protocol::machine::versions::Version;
+use protocol::tables::inspection::WorkKind;
 
 use super::error::ProgramError;
 use super::error::without_output;

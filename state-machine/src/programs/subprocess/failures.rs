@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use protocol::machine::failure::{RESTARTS, at_entries};
+use protocol::machine::failure::at_entries;
 
 use super::error::ProgramError;
 
@@ -17,6 +17,7 @@ const STABLE: Duration = Duration::from_secs(10);
 
 /// Failures of a program.
 #[derive(Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Failures {
     /// Failures without a stable time between them.
     in_a_row: u32,
@@ -32,6 +33,10 @@ pub(super) struct Failures {
     pub(super) is_of_restore: bool,
     /// Whether the program was stopped for a rebuild, and `waits` has not said so yet.
     is_excused: bool,
+    /// Whether the program has named a command as the cause of the request that has just failed.
+    has_raised: bool,
+    /// The same about the failure that [`Self::add`] has recorded last.
+    pub(super) blames_command: bool,
     reason: String,
 }
 
@@ -54,6 +59,7 @@ impl Failures {
             let hangs = matches!(error, ProgramError::Silent { .. });
             commands.as_ref().filter(|it| hangs && it.start() == it.end()).map(|it| *it.start())
         };
+        self.has_raised = matches!(error, ProgramError::Raised { .. });
         if let Some(entry) = culprit {
             self.convict(entry);
             return at_entries(&error, Some(&(entry..=entry)));
@@ -138,6 +144,7 @@ impl Failures {
         self.in_a_row += 1;
         (self.next_start, self.is_told) = (Some(now + pause), false);
         reason.clone_into(&mut self.reason);
+        self.blames_command = std::mem::take(&mut self.has_raised);
         if started.is_none() {
             self.culprit = None;
         }
@@ -151,7 +158,7 @@ impl Failures {
             std::mem::take(&mut self.is_excused) || self.is_of_restore || self.poison().is_some();
         let is_told = std::mem::replace(&mut self.is_told, true) || !is_needed;
         let is_over = is_told && self.next_start.is_none_or(|next_start| next_start <= now);
-        (!is_over).then(|| format!("{}{RESTARTS}", self.reason))
+        (!is_over).then(|| self.reason.clone())
     }
 }
 
@@ -188,7 +195,7 @@ mod tests {
         failures.is_of_restore = true;
         failures.add(now, Some(now), "a bug");
         let waits = [(); 2].map(|()| failures.waits(now + LONGEST_PAUSE));
-        assert_eq!(waits, [Some(format!("a bug{RESTARTS}")), None]);
+        assert_eq!(waits, [Some("a bug".to_owned()), None]);
     }
 
     #[test]

@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Read};
 
 use bytes::{Buf, Bytes};
-use protocol::machine::entries::{ENTRY_HEADER_BYTES, Entry, EntryBlobBuilder};
+use protocol::machine::entries::{ENTRY_HEADER_BYTES, Entry, EntryBatchBuilder};
 use protocol::machine::{CommandResult, LogId};
 use tracing::warn;
 
@@ -52,7 +52,7 @@ pub(crate) struct ApplyFrame {
     id: u64,
     first_index: u64,
     max_bytes: usize,
-    entries: EntryBlobBuilder,
+    entries: EntryBatchBuilder,
     callers: BTreeMap<u64, String>,
 }
 
@@ -62,7 +62,7 @@ impl ApplyFrame {
             id,
             first_index,
             max_bytes,
-            entries: EntryBlobBuilder::new(),
+            entries: EntryBatchBuilder::new(),
             callers: BTreeMap::new(),
         }
     }

@@ -269,8 +269,7 @@ impl<L: Launcher> Instance<L> {
         self.versions.iter().for_each(|choice| choice.failed(started.is_none()));
         let pause_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
         warn!(target: LOG_TARGET, reason, pause_ms, "program failed");
-        if let Some(entry) = self.failures.new_poison().filter(|_| !failure::blames_command(reason))
-        {
+        if let Some(entry) = self.failures.new_poison().filter(|_| !self.blames_command()) {
             error!(
                 target: LOG_TARGET,
                 "entry {entry} breaks the program each time. Fix the program, or skip the entry: \

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use protocol::internal::functions::{Duty, Leak};
+use protocol::tables::functions::{Duty, Leak};
 
 use super::usage::Usage;
 use crate::os::mutex::locked;

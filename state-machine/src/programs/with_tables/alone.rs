@@ -4,14 +4,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use protocol::internal::TABLES_GO_ON;
-use protocol::machine::failure::RESTARTS;
-use protocol::machine::tables::{Invocation, SIZE_QUERY, SQL_QUERY};
+use protocol::machine::failure::tables_go_on;
+use protocol::tables::{Invocation, SIZE_QUERY, SQL_QUERY};
 
 use super::WithTables;
-use crate::machine::{Attachment, CommandResult, Machine, MachineError};
+use crate::machine::tables::{QueryOutcome, TablesQuery, Unavailable};
+use crate::machine::{Attachment, Machine, MachineError};
 use crate::programs::subprocess::Launcher;
-use crate::tables::{Declaration, OneRequest, Reader, Tables, unavailable};
+use crate::tables::{Declaration, OneRequest, Reader, Tables};
 
 /// So often, the tables look whether the pause before the next start is over.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -25,19 +25,16 @@ pub(super) struct Alone {
     next_start: Instant,
 }
 
-fn with_restart(reason: &str) -> String {
-    format!("{}{TABLES_GO_ON}{RESTARTS}", reason.strip_suffix(RESTARTS).unwrap_or(reason))
-}
-
 impl Alone {
-    pub(super) fn answer(&self, tables: &Tables, query: &[u8], time_ms: u64) -> CommandResult {
-        if !Invocation::parse(query).is_ok_and(|it| [SQL_QUERY, SIZE_QUERY].contains(&it.name)) {
-            return unavailable(&self.reason);
+    pub(super) fn answer(&self, tables: &Tables, query: &TablesQuery) -> QueryOutcome {
+        let needs_no_program = |it: Invocation<'_>| [SQL_QUERY, SIZE_QUERY].contains(&it.name);
+        if !Invocation::parse(&query.bytes).is_ok_and(needs_no_program) {
+            return Err(Unavailable(tables_go_on(&self.reason)));
         }
+
         let mut reader = Reader::new(Arc::clone(tables.database()), self.owner.cluster);
-        let answer =
-            reader.answer((&OneRequest, &Declaration::default()), query, time_ms, Instant::now());
-        answer.unwrap_or_else(|broken| unavailable(broken.to_string()))
+        let answer = reader.answer((&OneRequest, &Declaration::default()), query, Instant::now());
+        answer.unwrap_or_else(|broken| Err(Unavailable(broken.to_string())))
     }
 }
 
@@ -50,7 +47,7 @@ impl<L: Launcher> WithTables<L> {
     ) -> Result<(), MachineError> {
         self.setup.tend(&mut self.tables)?;
         self.alone =
-            Some(Alone { owner, reason: with_restart(reason), next_start: self.program.now() });
+            Some(Alone { owner, reason: reason.to_owned(), next_start: self.program.now() });
         Ok(())
     }
 
@@ -69,7 +66,7 @@ impl<L: Launcher> WithTables<L> {
             Err(MachineError::Program(reason)) => {
                 let now = self.program.now();
                 let next_start = now + PAUSE_FACTOR * now.saturating_duration_since(began);
-                self.alone = Some(Alone { owner, reason: with_restart(&reason), next_start });
+                self.alone = Some(Alone { owner, reason, next_start });
                 Ok(INTERVAL)
             }
             Err(error) => Err(error),

@@ -7,15 +7,15 @@
 //! | module | content |
 //! |---|---|
 //! | `setup` | what the tables are opened for: a node, a trial or a test |
-//! | `once` | the orders of a cluster in which only the leader runs the program |
+//! | `once` | what `raft` asks of tables: runs, repetitions and queries |
 //! | `alone` | in such a cluster, the tables go on while the program does not start |
 //! | `rules` | one run of the program, as the tables call it |
 //! | `query_workers` | further processes of the program, which answer its queries |
 //! | `tries` | begins the attempts at effects, and gives an effect up after its last try |
-//! | `inspection` | asks a new version whether it could begin the work that waits |
+//! | `dry_run` | what a new version says about the tables and the work of its node |
 
 mod alone;
-mod inspection;
+mod dry_run;
 mod once;
 mod query_workers;
 mod rules;
@@ -25,30 +25,26 @@ mod tries;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use protocol::compat::Worded;
-use protocol::internal::{FITS_QUERY, brakes, proof};
-use protocol::machine::calls::Trace;
-use protocol::machine::surroundings::Surroundings;
+use protocol::machine::PROGRAM_TYPE;
+use protocol::machine::Trace;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::Version;
-use protocol::machine::{PROGRAM_TYPE, failure};
-use tokio::sync::oneshot;
 
 use self::alone::Alone;
-use self::inspection::inspect_all;
-use self::query_workers::Job;
 pub(crate) use self::query_workers::{MAX_QUERY_WORKERS, QueryWorkers};
 pub(crate) use self::setup::Setup;
 use self::tries::Tries;
-use crate::machine::any::forward;
+use crate::machine::hosted::forward;
+use crate::machine::tables::{TablesMachine, TablesQuery};
 use crate::machine::{
     Agenda, Attachment, Attempt, Bytes, Callers, CommandResult, Comparable, Effect, Entry, Listed,
     LogId, Machine, MachineError, Notice, Position, RestoreFailure, ValidationResult, cannot_store,
 };
 use crate::programs::subprocess::{Instance, Launcher, ProgramError, not_running};
-use crate::tables::{self, Fault, Reader, Tables, of_node};
+use crate::tables::{self, Fault, Tables};
 
 /// Opens or creates the tables in the directory of this program. The program need not run.
 pub(crate) fn open_tables<L: Launcher>(
@@ -63,7 +59,7 @@ pub(crate) fn open_tables<L: Launcher>(
 pub(crate) struct WithTables<L: Launcher> {
     program: Instance<L>,
     tables: Tables,
-    pub(crate) setup: Setup<L>,
+    setup: Setup<L>,
     tries: Tries,
     alone: Option<Alone>,
     /// The program runs, but `raft` must attach again: to learn that a command has failed, or that the program is back.
@@ -120,10 +116,6 @@ impl<L: Launcher> Machine for WithTables<L> {
         PROGRAM_TYPE
     }
 
-    fn has_tables(&self) -> bool {
-        true
-    }
-
     fn is_durable(&self) -> bool {
         true
     }
@@ -146,7 +138,7 @@ impl<L: Launcher> Machine for WithTables<L> {
         if self.is_paused
             && let Some(reason) = self.program.waits()
         {
-            return Err(MachineError::Program(reason.replace(failure::RESTARTS, "")));
+            return Err(MachineError::Program(reason));
         }
         self.is_paused = false;
         let (needed, known) = (self.program.last_needed(), self.program.declaration().cloned());
@@ -198,59 +190,8 @@ impl<L: Launcher> Machine for WithTables<L> {
     }
 
     fn query_at(&self, query: &Bytes, time_ms: u64) -> Result<CommandResult, MachineError> {
-        if self.setup.is_trial() && query == protocol::machine::inspection::QUERY {
-            let found = serde_json::json!(inspect_all(&self.program, &self.tables)?);
-            return Ok(CommandResult::Done(found.to_string().into()));
-        }
-        if let Some(declaration) = self.program.declaration().filter(|_| self.setup.is_trial()) {
-            let file = &self.tables.database().path;
-            if query == FITS_QUERY {
-                return Ok(CommandResult::Done(
-                    of_node::fits(file, declaration).to_string().into(),
-                ));
-            } else if query == brakes::LACKING_QUERY {
-                return Ok(match of_node::lacking(file, declaration) {
-                    Ok(all) => CommandResult::Done(serde_json::json!(all).to_string().into()),
-                    Err(why) => CommandResult::Refused(why.to_string().into()),
-                });
-            }
-        }
-        if let Some(before) =
-            query.strip_prefix(proof::QUERY.as_bytes()).filter(|_| self.setup.is_trial())
-        {
-            let proof = self
-                .tables
-                .go_on_proving(&self.program, serde_json::from_slice(before).unwrap_or_default())?;
-            return Ok(CommandResult::Done(serde_json::json!(proof).to_string().into()));
-        }
-        if let Some(refusal) = self.tables.refusal_of_query(query) {
-            return Ok(refusal);
-        } else if let Some(alone) = &self.alone {
-            return Ok(alone.answer(&self.tables, query, time_ms));
-        }
-        let declaration = self.program.declaration().ok_or_else(not_running)?;
-        let mut reader =
-            Reader::new(Arc::clone(self.tables.database()), self.program.owner()?.cluster);
-        let answer = reader.answer((&self.program, declaration), query, time_ms, Instant::now());
-        answer.map_err(|broken| MachineError::Program(broken.to_string()))
-    }
-
-    fn query_beside(
-        &self,
-        query: &Bytes,
-        time_ms: u64,
-    ) -> Option<oneshot::Receiver<CommandResult>> {
-        if query == tables::WARNINGS_QUERY || self.tables.refusal_of_query(query).is_some() {
-            // It is not worth the start of a process.
-            return None;
-        }
-        let (query, owner, version) =
-            (query.clone(), self.program.owner().ok()?, self.program.version());
-        let (database, (reply, answer)) = (Arc::clone(self.tables.database()), oneshot::channel());
-        let patience = Instant::now() + tables::QUERY_LIMIT;
-        let job = Job { query, time_ms, database, owner, version, patience, reply };
-        self.setup.queries.as_ref()?.send(job);
-        Some(answer)
+        let outcome = self.answer(&TablesQuery::new(query.clone(), time_ms))?;
+        outcome.map_err(|unavailable| MachineError::Program(unavailable.to_string()))
     }
 
     fn perform(&mut self, effect: Effect, attempt: u32) -> Receiver<Attempt> {
@@ -271,7 +212,6 @@ impl<L: Launcher> Machine for WithTables<L> {
     }
 
     forward! { &Self, program:
-        surroundings() -> Surroundings;
         poison() -> Option<u64>;
         validate_from_bytes() -> u64;
     }

@@ -3,34 +3,35 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use protocol::internal::orders::{Batch, Ran, Repeated, Repetition, Setback};
-use protocol::internal::queues::Pace;
 use protocol::large_file;
 use protocol::machine::failure::one_line;
 use protocol::machine::versions::Version;
-use tokio::sync::watch;
+use protocol::tables::execution::{Ran, Repeated, Repetition, RunRequest, Setback};
+use protocol::tables::queues::Pace;
+use tokio::sync::{oneshot, watch};
 
 use super::WithTables;
-use crate::machine::runs_once::{Observed, RunsOnce};
+use super::query_workers::Job;
+use crate::machine::tables::{DryRun, Observed, QueryOutcome, TablesMachine, TablesQuery};
 use crate::machine::{Entry, MachineError, Position};
 use crate::os::files::DAMAGED;
 use crate::programs::subprocess::error::without_output;
 use crate::programs::subprocess::{Launcher, not_running};
-use crate::tables;
+use crate::tables::{self, Reader};
 
-impl<L: Launcher> RunsOnce for WithTables<L> {
-    fn run(&mut self, entries: &[Entry], batch: &Batch) -> Result<Ran, MachineError> {
+impl<L: Launcher> TablesMachine for WithTables<L> {
+    fn run(&mut self, entries: &[Entry], request: &RunRequest) -> Result<Ran, MachineError> {
         let (program, tables) = (&self.program, &mut self.tables);
         if !program.is_running() {
             return Err(not_running());
         }
-        tables.paused.clone_from(&batch.paused);
-        tables.pauses.clone_from(&batch.pauses);
-        tables.holds_effects = batch.holds_effects;
-        tables.proofs.is_rolled_back = batch.is_rolled_back;
-        let (given_up, budget) = (&batch.given_up, Duration::from_millis(batch.budget_ms));
+        tables.paused.clone_from(&request.paused);
+        tables.pauses.clone_from(&request.pauses);
+        tables.holds_effects = request.holds_effects;
+        tables.proofs.is_rolled_back = request.is_rolled_back;
+        let (given_up, budget) = (&request.given_up, Duration::from_millis(request.budget_ms));
         let (began, free_bytes) = (program.now(), tables.free_bytes());
         let elapsed = || program.now().saturating_duration_since(began);
         let terms = tables::Terms {
@@ -39,7 +40,7 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
             budget,
             free_bytes,
             elapsed: &elapsed,
-            wants_deeds: batch.wants_deeds,
+            wants_deeds: request.wants_deeds,
         };
         let (mut ran, broken) = tables.run_once(terms, entries)?;
         if let Some(Setback { reason, .. }) = ran.setback.as_mut().filter(|_| self.setup.is_node())
@@ -56,6 +57,45 @@ impl<L: Launcher> RunsOnce for WithTables<L> {
 
     fn repeat(&mut self, repetition: &Repetition) -> Result<Repeated, MachineError> {
         self.tables.repeat(repetition)
+    }
+
+    fn answer(&self, query: &TablesQuery) -> Result<QueryOutcome, MachineError> {
+        if let Some(refusal) = self.tables.refusal_of_query(&query.bytes) {
+            return Ok(Ok(refusal));
+        } else if let Some(alone) = &self.alone {
+            return Ok(alone.answer(&self.tables, query));
+        }
+
+        let declaration = self.program.declaration().ok_or_else(not_running)?;
+        let cluster = self.program.owner()?.cluster;
+        let mut reader = Reader::new(Arc::clone(self.tables.database()), cluster);
+        let answer = reader.answer((&self.program, declaration), query, Instant::now());
+        answer.map_err(|broken| MachineError::Program(broken.to_string()))
+    }
+
+    fn answer_beside(&self, query: &TablesQuery) -> Option<oneshot::Receiver<QueryOutcome>> {
+        if query.bytes == tables::WARNINGS_QUERY
+            || self.tables.refusal_of_query(&query.bytes).is_some()
+        {
+            // It is not worth the start of a process.
+            return None;
+        }
+
+        let (reply, answer) = oneshot::channel();
+        let job = Job {
+            query: query.clone(),
+            database: Arc::clone(self.tables.database()),
+            owner: self.program.owner().ok()?,
+            version: self.program.version(),
+            patience: Instant::now() + tables::QUERY_LIMIT,
+            reply,
+        };
+        self.setup.queries.as_ref()?.send(job);
+        Some(answer)
+    }
+
+    fn dry_run(&self) -> Option<&dyn DryRun> {
+        self.setup.is_trial().then_some(self)
     }
 
     fn purge(&mut self) -> Result<io::Result<()>, MachineError> {

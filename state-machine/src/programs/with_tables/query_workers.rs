@@ -10,12 +10,12 @@ use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use protocol::internal::live::WATCHED;
-use protocol::machine::tables::Invocation;
 use protocol::machine::versions::Version;
+use protocol::tables::Invocation;
 use tokio::sync::oneshot;
 
-use crate::machine::{Attachment, Bytes, CommandResult, MachineError};
+use crate::machine::tables::{QueryOutcome, TablesQuery, Unavailable};
+use crate::machine::{Attachment, Bytes, MachineError};
 use crate::os::mutex::locked;
 use crate::programs::subprocess::error::without_output;
 use crate::programs::subprocess::instance::successor::{self, Successor};
@@ -23,7 +23,7 @@ use crate::programs::subprocess::lock::{self, LOCK_FILE};
 use crate::programs::subprocess::processes::spawn;
 use crate::programs::subprocess::upkeep::Post;
 use crate::programs::subprocess::{Instance, Launcher, Open, ProgramError};
-use crate::tables::{Broken, Database, Reader, query_failed, unavailable};
+use crate::tables::{Broken, Database, Reader, query_failed};
 
 /// More than `raft` sends at a time.
 const MAX_JOBS: usize = 64;
@@ -47,14 +47,13 @@ pub(crate) struct QueryWorkers<L: Launcher> {
 }
 
 pub(super) struct Job {
-    pub(super) query: Bytes,
-    pub(super) time_ms: u64,
+    pub(super) query: TablesQuery,
     pub(super) database: Arc<Database>,
     pub(super) owner: Attachment,
     pub(super) version: Option<Version>,
     /// Until then, it waits for migrations.
     pub(super) patience: Instant,
-    pub(super) reply: oneshot::Sender<CommandResult>,
+    pub(super) reply: oneshot::Sender<QueryOutcome>,
 }
 
 #[derive(Default)]
@@ -89,7 +88,7 @@ impl Queue {
         let at = if worker == SPARE { self.job_behind_reports()? } else { 0 };
         let job = self.jobs.remove(at)?;
         self.idle.remove(&worker);
-        self.busy.insert(worker, (job.query.clone(), Instant::now()));
+        self.busy.insert(worker, (job.query.bytes.clone(), Instant::now()));
         Some(job)
     }
 
@@ -100,12 +99,11 @@ impl Queue {
         if reports.len() < self.workers {
             return None;
         }
-        self.jobs.iter().position(|job| !reports.contains(&function_of(&job.query)))
+        self.jobs.iter().position(|job| !reports.contains(&function_of(&job.query.bytes)))
     }
 }
 
 fn function_of(query: &[u8]) -> Option<&str> {
-    let query = query.strip_prefix(WATCHED.as_bytes()).unwrap_or(query);
     Invocation::parse(query).ok().map(|invocation| invocation.name)
 }
 
@@ -136,7 +134,9 @@ impl<L: Launcher> QueryWorkers<L> {
         let mut queue = locked(&self.shared.queue);
         queue.jobs.retain(|job| !job.reply.is_closed());
         if queue.jobs.len() >= MAX_JOBS {
-            return drop(job.reply.send(unavailable("too many queries are waiting")));
+            return drop(
+                job.reply.send(Err(Unavailable("too many queries are waiting".to_owned()))),
+            );
         }
         // The first idle one, so that the processes of the later ones can end.
         if let Some(number) = queue.idle.pop_first() {
@@ -145,7 +145,7 @@ impl<L: Launcher> QueryWorkers<L> {
             match self.add_worker(queue.workers) {
                 Ok(()) => queue.workers += 1,
                 Err(error) if queue.workers == 0 => {
-                    return drop(job.reply.send(unavailable(error.to_string())));
+                    return drop(job.reply.send(Err(Unavailable(error.to_string()))));
                 }
                 Err(_others_will_do_it) => {}
             }
@@ -166,15 +166,16 @@ impl<L: Launcher> Drop for QueryWorkers<L> {
 }
 
 /// Returns the answer to a query whose process has ended for this reason.
-fn lost(reason: &str) -> CommandResult {
+fn lost(reason: &str) -> QueryOutcome {
+    // Only the last output of the process tells, in the words of its runtime.
     if reason.to_ascii_lowercase().contains("address already in use") {
         // It would be the same at each try, and on each node.
-        return query_failed(
+        return Ok(query_failed(
             "the program listens on a port, and its further processes for queries cannot have that, too (EADDRINUSE). \
              Put the web server into a file of its own, and name that as `web` in outrigger.toml",
-        );
+        ));
     }
-    unavailable(without_output(reason))
+    Err(Unavailable(without_output(reason).to_owned()))
 }
 
 impl<L: Launcher> Worker<L> {
@@ -242,11 +243,11 @@ impl<L: Launcher> Worker<L> {
         Ok((program, Reader::new(Arc::clone(&job.database), job.owner.cluster)))
     }
 
-    fn answer(&mut self, job: &Job) -> Result<CommandResult, MachineError> {
+    fn answer(&mut self, job: &Job) -> Result<QueryOutcome, MachineError> {
         let (mut program, mut reader) = self.process_for(job)?;
         let no_tables = || MachineError::Program("the program has no tables any more".to_owned());
         let declaration = program.declaration().ok_or_else(no_tables)?;
-        match reader.answer((&program, declaration), &job.query, job.time_ms, job.patience) {
+        match reader.answer((&program, declaration), &job.query, job.patience) {
             Ok(result) => {
                 self.process = Some((program, reader));
                 Ok(result)
@@ -256,7 +257,7 @@ impl<L: Launcher> Worker<L> {
                 program.recover(MachineError::Program(format!("in a query: {broken}")))?;
                 let is_to_blame = !matches!(broken, Broken::Other(_));
                 Ok(if is_to_blame {
-                    query_failed(broken.to_string())
+                    Ok(query_failed(broken.to_string()))
                 } else {
                     lost(&broken.to_string())
                 })

@@ -17,8 +17,6 @@ pub(crate) struct Setup<L: Launcher> {
     pub(super) shared_effects: Option<SharedEffects<L>>,
     reverses_rows: bool,
     purpose: Purpose,
-    /// Whether `raft` wants the tables alone, if the next start of the program fails.
-    pub(crate) keeps_tables: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,13 +29,7 @@ enum Purpose {
 
 impl<L: Launcher> Setup<L> {
     pub(crate) fn for_node(queries: Option<QueryWorkers<L>>) -> Self {
-        Self {
-            queries,
-            shared_effects: None,
-            reverses_rows: false,
-            purpose: Purpose::Node,
-            keeps_tables: false,
-        }
+        Self { queries, shared_effects: None, reverses_rows: false, purpose: Purpose::Node }
     }
 
     pub(crate) fn with_shared_effects(self, shared: SharedEffects<L>) -> Self {

@@ -11,11 +11,11 @@ use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use protocol::internal::functions::Kind;
 use protocol::machine::versions::Version;
+use protocol::tables::functions::Kind;
 use tokio::sync::watch;
 
-use crate::machine::runs_once::WITHDRAWN;
+use crate::machine::tables::WITHDRAWN;
 use crate::machine::{Attempt, Effect, Position, failed_attempt};
 use crate::programs::subprocess::job::{Ended, Job, Limits, Reach, Stop};
 use crate::programs::subprocess::performer::no_performer;

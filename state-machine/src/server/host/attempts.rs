@@ -3,11 +3,9 @@
 //! An attempt outlives connections, restarts of the program and terms. So an effect that runs here,
 //! or has succeeded, is not repeated because raft has missed that.
 
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, TryRecvError};
 
-use protocol::internal::queues::{Pace, Queues};
 use protocol::internal::shortened;
 use protocol::machine::AccessError;
 use protocol::machine::agenda::{
@@ -15,11 +13,12 @@ use protocol::machine::agenda::{
     Review, Summary,
 };
 use protocol::machine::failure::one_line;
+use protocol::tables::queues::{Pace, Queues};
 
 use super::Host;
-use crate::machine::any::AnyMachine;
-use crate::machine::runs_once::{RunsOnce, WITHDRAWN};
-use crate::machine::{Machine, MachineError};
+use crate::machine::MachineError;
+use crate::machine::hosted::Hosted;
+use crate::machine::tables::{TablesMachine, WITHDRAWN};
 
 /// Number of ended attempts that are kept after raft has stopped asking for them. Each place of a name with a pace adds one.
 const KEPT_ATTEMPTS: usize = 4 * MAX_RUNNING_EFFECTS;
@@ -91,30 +90,23 @@ impl Attempts {
         let lost = || Attempt::Failed(LOST.to_owned());
         (!self.running.contains_key(&position)).then(|| ended().unwrap_or_else(lost))
     }
+
+    /// Returns what tables add to a report.
+    fn queues(&self, tables: &dyn TablesMachine) -> Queues {
+        let outcome = |position| match self.end_of(position)? {
+            Attempt::Failed(_) => Some((position, Attempt::GivenUp(WITHDRAWN.to_owned()))),
+            ended @ (Attempt::Done(_) | Attempt::GivenUp(_) | Attempt::Gone) => {
+                Some((position, ended))
+            }
+        };
+        // They are few, because a result can be long, and all must fit into one answer.
+        let withdrawn = fitting(tables.withdrawn().into_iter().filter_map(outcome));
+        let withdrawn = withdrawn.take(MAX_RUNNING_EFFECTS).collect();
+        Queues { paces: self.paces.clone(), withdrawn, edits: tables.effect_edits() }
+    }
 }
 
-/// Returns the tables of a state machine, if it has some.
-pub(crate) fn tables_of<M: Machine, T>(host: &mut Host<M, T>) -> Option<&mut dyn RunsOnce> {
-    (&mut host.machine as &mut dyn Any).downcast_mut().and_then(AnyMachine::runs_once)
-}
-
-/// Returns what tables say beside the report of the last review.
-pub(crate) fn queues<M: Machine, T>(host: &mut Host<M, T>) -> Option<Queues> {
-    let tables = tables_of(host)?;
-    let withdrawn = tables.withdrawn();
-    let edits = tables.effect_edits();
-    let attempts = &host.attempts;
-    let outcome = |position| match attempts.end_of(position)? {
-        Attempt::Failed(_) => Some((position, Attempt::GivenUp(WITHDRAWN.to_owned()))),
-        ended @ (Attempt::Done(_) | Attempt::GivenUp(_) | Attempt::Gone) => Some((position, ended)),
-    };
-    // They are few, because a result can be long, and all must fit into one answer.
-    let withdrawn =
-        fitting(withdrawn.into_iter().filter_map(outcome)).take(MAX_RUNNING_EFFECTS).collect();
-    Some(Queues { paces: attempts.paces.clone(), withdrawn, edits })
-}
-
-impl<M: Machine, T> Host<M, T> {
+impl<M: Hosted, T> Host<M, T> {
     /// Reports the agenda, and starts effects.
     ///
     /// # Errors
@@ -128,8 +120,8 @@ impl<M: Machine, T> Host<M, T> {
             return Ok(Err(refused));
         }
         // A program that has ended has no agenda. That does not make its effects gone.
-        let Some(agenda) = self.machine.agenda() else { return Ok(Err(AccessError::Stopping)) };
-        let applied_index = self.machine.applied().index;
+        let Some(agenda) = self.machine().agenda() else { return Ok(Err(AccessError::Stopping)) };
+        let applied_index = self.machine().applied().index;
         let mut report = Report { applied_index, agenda, ..Report::default() };
         if let Some(from) = list_from.filter(|_| report.agenda.effects > 0) {
             match self.effects(from, MAX_LISTED_EFFECTS)? {
@@ -137,7 +129,7 @@ impl<M: Machine, T> Host<M, T> {
                 Err(error) => report.problem = Some(error.to_string()),
             }
         }
-        let paces = tables_of(self).map(|it| it.paces());
+        let paces = self.hosted.tables().map(TablesMachine::paces);
         self.attempts.collect(paces.is_some());
         self.attempts.paces = paces.unwrap_or_default();
         for (position, attempt) in start {
@@ -147,6 +139,7 @@ impl<M: Machine, T> Host<M, T> {
         let ended = running.iter().filter_map(|it| Some((*it, self.attempts.end_of(*it)?)));
         report.ended.extend(fitting(ended));
         self.attempts.forget_old(&report.ended);
+        report.queues = self.hosted.tables().map(|tables| self.attempts.queues(tables));
         Ok(Ok(report))
     }
 
@@ -167,9 +160,8 @@ impl<M: Machine, T> Host<M, T> {
             }
             Some(Attempt::Failed(_)) => {
                 *self.attempts.counts.entry(name.clone()).or_default() += 1;
-                self.attempts
-                    .running
-                    .insert(position, (self.machine.perform(effect, number), name));
+                let attempt = self.machine_mut().perform(effect, number);
+                self.attempts.running.insert(position, (attempt, name));
                 None
             }
             running_or_final => running_or_final,
@@ -178,7 +170,7 @@ impl<M: Machine, T> Host<M, T> {
 
     /// Asks the state machine, and checks its answer.
     fn effects(&self, mut from: Position, limit: usize) -> Result<Checked, MachineError> {
-        let listed = self.machine.effects(from, limit)?;
+        let listed = self.machine().effects(from, limit)?;
         let check = |effect: Effect| {
             let is_short = effect.id.len() <= MAX_ID_BYTES && one_line(&effect.id) == effect.id;
             let position =

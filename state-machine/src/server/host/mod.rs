@@ -7,33 +7,28 @@
 //! the ticket back with the answer. If a method returns `Err`, the state machine is broken: the
 //! process ends, and the call is not acknowledged.
 
-pub(crate) mod attempts;
-pub mod orders;
+mod attempts;
 mod pinned;
-mod results;
+mod reads;
+mod tables;
 mod transfer;
 mod waiting;
 
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use protocol::compat::Capabilities;
-use protocol::kv;
 use protocol::machine::entries::Entry;
-use protocol::machine::failure::one_line;
-use protocol::machine::queries::{Answers, Queries};
-use protocol::machine::timers::{MAX_LISTED, Selection};
 use protocol::machine::{
-    AccessError, Applied, Apply, ApplyError, Attach, AttachError, CONTRACT_VERSION, CommandResult,
-    Discard, Info, MAX_RESULT_BYTES, Notify, Query, QueryError, Validate, ValidationResult,
+    AccessError, Applied, Apply, ApplyError, Attach, AttachError, Capabilities, CommandResult,
+    Discard, Info, MAX_RESULT_BYTES, Notify, Validate, ValidationResult,
 };
 
 use crate::machine::attachment::{Attachment, AttachmentStore};
-use crate::machine::limits::result_bytes;
+use crate::machine::hosted::Hosted;
+use crate::machine::limits::{MAX_ANSWER_BYTES, result_bytes};
 use crate::machine::{Machine, MachineError};
 use attempts::Attempts;
 pub use pinned::PinnedSnapshot;
-use results::KeptResults;
 pub use transfer::SNAPSHOT_IDLE;
 use transfer::{Pinned, Restore};
 pub use waiting::MAX_WAITING_BATCHES;
@@ -42,8 +37,6 @@ use waiting::{Batch, WaitingBatches};
 /// How long a batch waits for its predecessor before it is refused.
 pub(crate) const PREDECESSOR_WAIT: Duration = Duration::from_secs(1);
 
-/// When the results of many reads have this size, the other reads wait for the next call.
-const FULL_ANSWERS_BYTES: usize = 256 << 10;
 /// The highest index that a batch or a snapshot may name. The key-value store uses those above it as marks.
 const MAX_INDEX: u64 = u64::MAX - 2;
 /// The outcome of an effect whose result does not fit into an entry.
@@ -55,11 +48,10 @@ pub type ApplyAnswers<T> = Vec<(T, Result<Applied, ApplyError>)>;
 
 /// A state machine with the rules of the contract. `T` is the ticket of an `apply` call.
 pub struct Host<M, T> {
-    machine: M,
+    hosted: M,
     attachments: Box<dyn AttachmentStore>,
     attachment: Option<Attachment>,
     waiting: WaitingBatches<T>,
-    kept: KeptResults,
     snapshot: Option<Pinned>,
     restore: Option<Restore>,
     attempts: Attempts,
@@ -71,18 +63,17 @@ pub struct Host<M, T> {
     pub(crate) suspects: Option<RangeInclusive<u64>>,
 }
 
-impl<M: Machine, T> Host<M, T> {
+impl<M: Hosted, T> Host<M, T> {
     /// Takes an opened state machine.
     ///
     /// # Errors
     /// The attachment cannot be read, or is damaged.
-    pub fn new(machine: M, attachments: Box<dyn AttachmentStore>) -> Result<Self, MachineError> {
+    pub fn new(hosted: M, attachments: Box<dyn AttachmentStore>) -> Result<Self, MachineError> {
         Ok(Host {
             attachment: attachments.load()?,
-            machine,
+            hosted,
             attachments,
             waiting: WaitingBatches::new(),
-            kept: KeptResults::default(),
             snapshot: None,
             restore: None,
             attempts: Attempts::default(),
@@ -93,8 +84,17 @@ impl<M: Machine, T> Host<M, T> {
     }
 
     /// The state machine, read-only.
-    pub fn machine(&self) -> &M {
-        &self.machine
+    pub fn machine(&self) -> &dyn Machine {
+        self.hosted.as_machine()
+    }
+
+    fn machine_mut(&mut self) -> &mut dyn Machine {
+        self.hosted.as_machine_mut()
+    }
+
+    /// What holds the state machine, read-only.
+    pub fn hosted(&self) -> &M {
+        &self.hosted
     }
 
     /// Attaches a raft process, or refuses it. A newer boot fences the older boot: the snapshot and
@@ -106,21 +106,20 @@ impl<M: Machine, T> Host<M, T> {
         &mut self,
         request: &Attach,
     ) -> Result<(Result<Info, AttachError>, ApplyAnswers<T>), MachineError> {
-        let Attach { cluster, node, boot, .. } = *request;
+        let Attach { cluster, node, boot, keeps_tables } = *request;
         let attachment = Attachment { cluster, node, boot };
         if let Err(refused) = self.check_attach(request) {
             return Ok((Err(refused), Vec::new()));
         }
-        if let Err(error) = self.machine.start(&attachment) {
+        if let Err(error) = self.hosted.start_for(&attachment, keeps_tables) {
             let reason = error.to_string();
             self.recover(error)?;
-            let poison = self.machine.poison();
-            return Ok((Err(AttachError::NotRunning { reason, poison }), Vec::new()));
+            return Ok((Err(AttachError::NotRunning(self.hosted.failure(reason))), Vec::new()));
         }
-        let applied_index = self.machine.applied().index;
+        let applied_index = self.machine().applied().index;
         if self.attachment.is_none() && applied_index > 0 {
             // All files of tables are the node's own, so the node can set them aside, and rebuild them.
-            if self.machine.has_tables() {
+            if self.hosted.tables().is_some() {
                 let what = "they were discarded, or do not name their cluster".to_owned();
                 return Err(MachineError::Damaged { doing: "attaching the tables", what });
             }
@@ -137,11 +136,19 @@ impl<M: Machine, T> Host<M, T> {
         Ok((Ok(self.info()), fenced))
     }
 
+    /// Accepts a further connection of the raft process that is attached.
+    ///
+    /// # Errors
+    /// It belongs to any other process.
+    pub fn attach_beside(&self, request: &Attach) -> Result<(), AccessError> {
+        let is_of_owner = self
+            .attachment
+            .is_some_and(|it| (it.cluster, it.node) == (request.cluster, request.node));
+        if is_of_owner { self.check_boot(request.boot) } else { Err(AccessError::NotAttached) }
+    }
+
     fn check_attach(&self, request: &Attach) -> Result<(), AttachError> {
-        let Attach { contract, cluster, node, boot } = *request;
-        if contract != CONTRACT_VERSION {
-            return Err(AttachError::Contract { ours: CONTRACT_VERSION, theirs: contract });
-        }
+        let Attach { cluster, node, boot, .. } = *request;
         if node == 0 {
             return Err(AttachError::NoNode);
         }
@@ -166,7 +173,7 @@ impl<M: Machine, T> Host<M, T> {
     /// The same error: the state machine is broken.
     pub fn recover(&mut self, error: MachineError) -> Result<(), MachineError> {
         self.fail_snapshot(&error);
-        self.machine.recover(error)?;
+        self.machine_mut().recover(error)?;
         self.abandon_transfers();
         drop(self.waiting.drain());
         Ok(())
@@ -177,33 +184,30 @@ impl<M: Machine, T> Host<M, T> {
     /// # Errors
     /// The state machine is broken.
     pub fn check(&mut self) -> Result<Option<Duration>, MachineError> {
-        self.machine.check()
+        self.machine_mut().check()
     }
 
     fn info(&self) -> Info {
-        let (applied, name) = (self.machine.applied(), self.machine.name());
-        let (has_agenda, program) =
-            (self.machine.agenda().is_some(), self.machine.program_version());
-        let mut version = Capabilities::announce(name, self.machine.version(), has_agenda, program);
-        if self.machine.has_timers() {
-            Capabilities::announce_timers(&mut version);
-        }
-        if self.machine.has_tables() {
-            Capabilities::announce_tables(&mut version);
-        }
-        if Capabilities::of_type(name).has_user_code() {
-            Capabilities::announce_callers(&mut version);
-        }
+        let machine = self.machine();
+        let can = Capabilities {
+            program: machine.program_version(),
+            has_agenda: machine.agenda().is_some(),
+            keeps_failed_work: machine.has_timers(),
+            has_tables: self.hosted.tables().is_some(),
+            ..Capabilities::of_type(machine.name())
+        };
         Info {
-            name: name.to_owned(),
-            version,
-            contract: CONTRACT_VERSION,
-            applied_term: applied.term,
-            applied_index: applied.index,
-            durable_index: self.machine.durable_index(),
-            digest: self.machine.digest(),
-            wants_snapshot: self.machine.wants_snapshot(),
-            validate_from_bytes: self.machine.validate_from_bytes(),
+            name: machine.name().to_owned(),
+            version: machine.version().to_owned(),
+            applied_term: machine.applied().term,
+            applied_index: machine.applied().index,
+            durable_index: machine.durable_index(),
+            is_durable: machine.is_durable(),
+            digest: machine.digest(),
+            wants_snapshot: machine.wants_snapshot(),
+            validate_from_bytes: machine.validate_from_bytes(),
+            program: self.hosted.program_info(),
+            can,
         }
     }
 
@@ -231,25 +235,26 @@ impl<M: Machine, T> Host<M, T> {
             Ok(entries) => entries,
             Err(refused) => return Ok(vec![(ticket, Err(refused))]),
         };
-        let before_keeping =
-            if self.machine.has_timers() { request.entries.unmarked() } else { entries.len() };
-        let level = request.entries.level();
-        let first_index = request.first_index;
-        let callers =
-            request.entries.callers().map(|(at, name)| (first_index + at as u64, name)).collect();
-        let batch = Batch { first_index, entries, before_keeping, level, callers, ticket };
-        let expected = self.machine.applied().index + 1;
+        let batch = Batch {
+            first_index: request.first_index,
+            entries,
+            keeps_failed_work: request.entries.keeps_failed_work(),
+            level: request.entries.level(),
+            callers: request.entries.callers(request.first_index).collect(),
+            ticket,
+        };
+        let expected = self.machine().applied().index + 1;
         if batch.first_index > expected {
-            if !self.machine.is_running() {
+            if !self.machine().is_running() {
                 // It has followed one that has failed. Nobody would get its results.
                 return Ok(vec![(batch.ticket, Err(AccessError::Stopping.into()))]);
             }
             let refused = self.waiting.push(now + PREDECESSOR_WAIT, batch).err();
             return Ok(refused.map(|batch| batch.refuse_gap(expected)).into_iter().collect());
         }
-        let mut answers = vec![self.run(now, batch)?];
-        while let Some(next) = self.waiting.pop_ready(self.machine.applied().index + 1) {
-            answers.push(self.run(now, next)?);
+        let mut answers = vec![self.apply_batch(batch)?];
+        while let Some(next) = self.waiting.pop_ready(self.machine().applied().index + 1) {
+            answers.push(self.apply_batch(next)?);
         }
         Ok(answers)
     }
@@ -268,39 +273,42 @@ impl<M: Machine, T> Host<M, T> {
 
     /// Applies the entries of a batch that are not applied yet. The batch must not start after the
     /// next entry.
-    fn run(
+    fn apply_batch(
         &mut self,
-        now: Instant,
         batch: Batch<T>,
     ) -> Result<(T, Result<Applied, ApplyError>), MachineError> {
-        let Batch { first_index, entries, before_keeping, level, callers, ticket } = batch;
-        let known = usize::try_from(self.machine.applied().index + 1 - first_index)
+        let Batch { first_index, entries, keeps_failed_work, level, callers, ticket } = batch;
+        let known = usize::try_from(self.machine().applied().index + 1 - first_index)
             .unwrap_or(usize::MAX)
             .min(entries.len());
-        let mut results: Vec<_> =
-            (first_index..).take(known).map(|it| self.kept.take(it)).collect();
+        let mut results = vec![CommandResult::Skipped; known];
         let new = &entries[known..];
         if let Some(last) = new.last() {
-            self.machine.follow_level(level);
-            self.machine.follow_callers(&callers);
-            let (dropping, keeping) = new.split_at(before_keeping.saturating_sub(known));
-            for (part, keeps) in [(dropping, false), (keeping, true)] {
-                if !part.is_empty() {
-                    self.machine.keep_failed_work(keeps);
-                    self.apply_new(part, &mut results)?;
-                }
-            }
+            self.machine_mut().follow_level(level);
+            self.machine_mut().follow_callers(&callers);
+            let keeps = keeps_failed_work && self.machine().has_timers();
+            self.machine_mut().keep_failed_work(keeps);
+            self.apply_new(new, &mut results)?;
+
             let last_index = first_index + entries.len() as u64 - 1;
             assert_eq!(results.len(), entries.len(), "apply returns one result for each entry");
-            assert_eq!(self.machine.applied().index, last_index, "applied is the last entry");
-            assert_eq!(self.machine.applied().term, last.header.term, "applied has the last term");
+            assert_eq!(self.machine().applied().index, last_index, "applied is the last entry");
+            assert_eq!(
+                self.machine().applied().term,
+                last.header.term,
+                "applied has the last term"
+            );
         }
-        self.kept.bound(now, first_index, &mut results);
+        drop_excess(&mut results);
+
+        let machine = self.machine();
         let applied = Applied {
             first_index,
             results,
-            durable_index: self.machine.durable_index(),
-            wants_snapshot: self.machine.wants_snapshot(),
+            durable_index: machine.durable_index(),
+            wants_snapshot: machine.wants_snapshot(),
+            agenda: machine.agenda().map(|agenda| (machine.applied().index, agenda)),
+            traces: machine.take_traces(),
         };
         Ok((ticket, Ok(applied)))
     }
@@ -311,12 +319,12 @@ impl<M: Machine, T> Host<M, T> {
         entries: &[Entry],
         results: &mut Vec<CommandResult>,
     ) -> Result<(), MachineError> {
-        let first = self.machine.applied().index + 1;
+        let first = self.machine().applied().index + 1;
         let has_suspect = (first..).take(entries.len()).any(|index| self.is_suspect(index));
         let size = if has_suspect { 1 } else { entries.len() };
         for (part, first) in entries.chunks(size).zip(first..) {
             self.applying = Some(first..=first + (size as u64 - 1));
-            let applied = self.machine.apply(part);
+            let applied = self.machine_mut().apply(part);
             self.applying = None;
             results.extend(applied?);
         }
@@ -333,17 +341,13 @@ impl<M: Machine, T> Host<M, T> {
         if self.snapshot_expiry().is_some_and(|expiry| expiry <= now) {
             self.release_snapshot();
         }
-        self.kept.expire(now);
-        let expected = self.machine.applied().index + 1;
+        let expected = self.machine().applied().index + 1;
         self.waiting.expired(now).map(|batch| batch.refuse_gap(expected)).collect()
     }
 
     /// Returns when [`Host::expire`] has to be called next.
     pub(crate) fn next_expiry(&self) -> Option<Instant> {
-        [self.waiting.next_expiry(), self.snapshot_expiry(), self.kept.next_expiry()]
-            .into_iter()
-            .flatten()
-            .min()
+        [self.waiting.next_expiry(), self.snapshot_expiry()].into_iter().flatten().min()
     }
 
     /// Makes all applied entries durable, if the state machine has storage.
@@ -351,113 +355,12 @@ impl<M: Machine, T> Host<M, T> {
     /// # Errors
     /// The state machine is broken.
     pub fn sync(&mut self) -> Result<(), MachineError> {
-        self.machine.sync()
+        self.machine_mut().sync()
     }
 
     /// Like [`Host::sync`], but it may end later.
     pub(crate) fn begin_sync(&mut self) -> Result<(), MachineError> {
-        self.machine.begin_sync()
-    }
-
-    /// Answers a read.
-    ///
-    /// # Errors
-    /// The state machine is broken.
-    pub fn query(
-        &self,
-        request: &Query,
-    ) -> Result<Result<CommandResult, QueryError>, MachineError> {
-        self.query_at(request, None)
-    }
-
-    /// Like [`Host::query`], with the cluster's time if raft has sent it.
-    ///
-    /// # Errors
-    /// The state machine is broken.
-    pub fn query_at(
-        &self,
-        request: &Query,
-        time_ms: Option<u64>,
-    ) -> Result<Result<CommandResult, QueryError>, MachineError> {
-        if let Err(refused) = self.check_query(request) {
-            return Ok(Err(refused));
-        }
-        let answer = match time_ms {
-            Some(time_ms) => self.machine.query_at(&request.query, time_ms)?,
-            None => self.machine.query(&request.query)?,
-        };
-        let bytes = result_bytes(&answer);
-        let is_store = || self.machine.name() == protocol::machine::KV_TYPE;
-        if bytes > MAX_RESULT_BYTES && (bytes > kv::command::MAX_ANSWER_BYTES || !is_store()) {
-            return Ok(Err(QueryError::TooLarge { bytes: bytes as u64 }));
-        }
-        Ok(Ok(answer))
-    }
-
-    /// Answers the first reads, until the results are large or the caller no longer `has_time`.
-    ///
-    /// # Errors
-    /// The state machine is broken.
-    pub fn queries(
-        &self,
-        request: Queries,
-        mut has_time: impl FnMut() -> bool,
-    ) -> Result<Result<Answers, QueryError>, MachineError> {
-        let Queries { boot, min_applied_index, queries } = request;
-        let (mut results, mut bytes) = (Vec::with_capacity(queries.len()), 0);
-        for query in queries {
-            let result = match self.query(&Query { boot, min_applied_index, query })? {
-                Ok(result) => result,
-                Err(too_large @ QueryError::TooLarge { .. }) => {
-                    CommandResult::Refused(too_large.to_string().into())
-                }
-                Err(refused) => return Ok(Err(refused)),
-            };
-            bytes += result_bytes(&result);
-            results.push(result);
-            if bytes >= FULL_ANSWERS_BYTES || !has_time() {
-                break;
-            }
-        }
-        Ok(Ok(Answers(results)))
-    }
-
-    pub(crate) fn check_query(&self, request: &Query) -> Result<(), QueryError> {
-        self.check_boot(request.boot)?;
-        let bytes = request.query.len() as u64;
-        if request.query.len() > MAX_RESULT_BYTES {
-            return Err(QueryError::TooLarge { bytes });
-        }
-        let applied_index = self.machine.applied().index;
-        let min_applied_index = request.min_applied_index;
-        if applied_index < min_applied_index {
-            return Err(QueryError::Behind { applied_index, min_applied_index });
-        }
-        Ok(())
-    }
-
-    /// Lists timers and failed work, or says why it cannot.
-    pub(crate) fn timers(
-        &self,
-        mut selection: Selection,
-    ) -> Result<Result<CommandResult, AccessError>, MachineError> {
-        if !self.machine.is_running() {
-            return Ok(Err(AccessError::Stopping));
-        }
-        if !self.machine.has_timers() {
-            return Ok(Ok(CommandResult::Refused("this program cannot list its timers".into())));
-        }
-        selection.waiting = selection.waiting.min(MAX_LISTED);
-        selection.failed = selection.failed.min(MAX_LISTED);
-        Ok(Ok(match self.machine.timers(&selection)? {
-            Ok(mut listing) => {
-                listing.applied_index = self.machine.applied().index;
-                listing.waiting.truncate(selection.waiting as usize);
-                listing.failed.truncate(selection.failed as usize);
-                CommandResult::Done(listing.to_bytes())
-            }
-            Err(reason) => CommandResult::Refused(one_line(&reason).into()),
-        }))
+        self.machine_mut().begin_sync()
     }
 
     /// Passes a notice to the state machine.
@@ -468,7 +371,7 @@ impl<M: Machine, T> Host<M, T> {
         if let Err(refused) = self.check_boot(request.boot) {
             return Ok(Err(refused));
         }
-        self.machine.notify(&request.notice).map(Ok)
+        self.machine_mut().notify(&request.notice).map(Ok)
     }
 
     /// Checks a command before it is replicated.
@@ -482,7 +385,7 @@ impl<M: Machine, T> Host<M, T> {
         if let Err(refused) = self.check_boot(request.boot) {
             return Ok(Err(refused));
         }
-        self.machine.validate(&request.command).map(Ok)
+        self.machine().validate(&request.command).map(Ok)
     }
 
     /// Discards the state, because it differs from the state of the other nodes. A program without
@@ -498,6 +401,19 @@ impl<M: Machine, T> Host<M, T> {
         self.attachment = None;
         self.recover(MachineError::Program(request.reason.clone()))?;
         Ok(Ok(()))
+    }
+}
+
+/// Replaces the results that are too large by [`CommandResult::Skipped`].
+fn drop_excess(results: &mut [CommandResult]) {
+    let mut total_bytes = 0;
+    for result in results {
+        let bytes = result_bytes(result);
+        if bytes <= MAX_RESULT_BYTES && total_bytes + bytes <= MAX_ANSWER_BYTES {
+            total_bytes += bytes;
+        } else {
+            *result = CommandResult::Skipped;
+        }
     }
 }
 

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::prelude::*;
 use protocol::machine::CommandResult::Skipped;
-use protocol::machine::entries::{BlobError, EntryBlob, EntryBlobBuilder, EntryHeader, EntryKind};
+use protocol::machine::entries::{
+    BatchError, EntryBatch, EntryBatchBuilder, EntryHeader, EntryKind,
+};
 use protocol::machine::{
     BeginRestore, BeginSnapshot, FinishRestore, MAX_CHUNK_BYTES, Notice, ReadSnapshot,
     RestoreError, SnapshotChunk, SnapshotError, SnapshotInfo, WriteRestore,
@@ -167,16 +169,16 @@ fn invalid_batches_change_nothing() {
     let mut host = attached_host();
     let cut = |mut request: Apply| {
         let bytes = request.entries.as_bytes();
-        request.entries = EntryBlob::from_bytes(bytes.slice(..bytes.len() - 1));
+        request.entries = EntryBatch::from_bytes(bytes.slice(..bytes.len() - 1));
         request
     };
     let with_floor = |sequence| {
         let skip = EntryHeader { kind: EntryKind::Skip, term: 3, time_ms: 0, session: 0, sequence };
-        let mut entries = EntryBlobBuilder::new();
+        let mut entries = EntryBatchBuilder::new();
         entries.push(&skip, b"");
         Apply { entries: entries.finish(), ..batch(1, &[]) }
     };
-    let cut_short = BlobError::Truncated { offset: 38, needed: 38, left: 37 };
+    let cut_short = BatchError::Truncated { offset: 38, needed: 38, left: 37 };
     let bad_index = |first_index, entries| ApplyError::BadIndex { first_index, entries };
     let cases = [
         (cut(batch(1, &["a", "b"])), ApplyError::Malformed(cut_short)),

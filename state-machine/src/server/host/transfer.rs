@@ -11,7 +11,8 @@ use protocol::machine::{
 };
 
 use super::{Host, MAX_INDEX, PinnedSnapshot};
-use crate::machine::{Comparable, LogId, Machine, MachineError, RestoreFailure};
+use crate::machine::hosted::Hosted;
+use crate::machine::{Comparable, LogId, MachineError, RestoreFailure};
 
 /// Time without a read after which a pinned snapshot is released. Until then, the store keeps all
 /// values that were replaced since the snapshot began.
@@ -58,7 +59,7 @@ impl From<ParseError> for RestoreFailure {
     }
 }
 
-impl<M: Machine, T> Host<M, T> {
+impl<M: Hosted, T> Host<M, T> {
     /// Pins the present state, and releases the previous snapshot.
     ///
     /// Read the returned snapshot on another thread. It holds the state until it is dropped. It is
@@ -77,9 +78,10 @@ impl<M: Machine, T> Host<M, T> {
         self.release_snapshot();
         // After the snapshot, raft deletes the log that it covers. So the state must be durable
         // first.
-        self.machine.sync()?;
-        let applied = self.machine.applied();
-        let reader = SnapshotReader::new(self.machine.name(), applied, self.machine.snapshot()?);
+        self.machine_mut().sync()?;
+        let applied = self.machine().applied();
+        let reader =
+            SnapshotReader::new(self.machine().name(), applied, self.machine().snapshot()?);
         let snapshot = Arc::new(PinnedSnapshot::new(self.new_transfer_id(), reader));
         self.snapshot = Some(Pinned { snapshot: Arc::downgrade(&snapshot), used: now });
         let info = SnapshotInfo {
@@ -95,7 +97,7 @@ impl<M: Machine, T> Host<M, T> {
     /// # Errors
     /// The state machine has failed.
     pub fn comparable(&self, index: u64) -> Result<Worded<Comparable>, MachineError> {
-        let applied = self.machine.applied().index;
+        let applied = self.machine().applied().index;
         if applied != index {
             return Ok(Err(format!("the state machine is at entry {applied}")));
         }
@@ -104,7 +106,7 @@ impl<M: Machine, T> Host<M, T> {
             return Ok(Err("a snapshot is being taken".to_owned()));
         }
         let never = "this state machine offers no state to compare; see docs/own-state/copies.md";
-        Ok(self.machine.comparable()?.ok_or_else(|| never.to_owned()))
+        Ok(self.machine().comparable()?.ok_or_else(|| never.to_owned()))
     }
 
     /// Returns the pinned snapshot, for reading a piece.
@@ -159,7 +161,7 @@ impl<M: Machine, T> Host<M, T> {
             return Ok(Err(refused.into()));
         }
         let snapshot_index = request.applied_index;
-        let applied_index = self.machine.applied().index;
+        let applied_index = self.machine().applied().index;
         if snapshot_index < applied_index {
             return Ok(Err(RestoreError::Behind { snapshot_index, applied_index }));
         }
@@ -168,12 +170,15 @@ impl<M: Machine, T> Host<M, T> {
             return self.fail_restore(RestoreFailure::BadSnapshot(reason)).map(Err);
         }
         self.restore = None;
-        if let Err(failure) = self.machine.begin_restore() {
+        if let Some(level) = request.level {
+            self.machine_mut().follow_level(level);
+        }
+        if let Err(failure) = self.machine_mut().begin_restore() {
             return self.fail_restore(failure).map(Err);
         }
         let applied = LogId { term: request.applied_term, index: snapshot_index };
         let state = Restoring { restore: self.new_transfer_id(), offset: 0 };
-        let parser = SnapshotParser::new(self.machine.name(), applied);
+        let parser = SnapshotParser::new(self.machine().name(), applied);
         self.restore = Some(Restore { state, applied, parser });
         Ok(Ok(state))
     }
@@ -200,7 +205,9 @@ impl<M: Machine, T> Host<M, T> {
             Ok(true) => {}
         }
         let body = restore.parser.push(&request.bytes).map_err(RestoreFailure::from);
-        if let Err(failure) = body.and_then(|body| self.machine.write_restore(&body)) {
+        if let Err(failure) =
+            body.and_then(|body| self.hosted.as_machine_mut().write_restore(&body))
+        {
             return self.fail_restore(failure).map(Err);
         }
         restore.state.offset += request.bytes.len() as u64;
@@ -238,13 +245,13 @@ impl<M: Machine, T> Host<M, T> {
     fn switch_to(&mut self, restore: Restore) -> Result<(), RestoreFailure> {
         restore.parser.finish()?;
         // Entries may have been applied since the restore began.
-        if restore.applied.index < self.machine.applied().index {
+        if restore.applied.index < self.machine().applied().index {
             let reason = "the state machine has already applied later entries";
             return Err(RestoreFailure::BadSnapshot(reason.to_owned()));
         }
         // The pinned snapshot reads from the old state, which is deleted next.
         self.release_snapshot();
-        self.machine.finish_restore(restore.applied)
+        self.machine_mut().finish_restore(restore.applied)
     }
 
     fn fail_restore(&mut self, failure: RestoreFailure) -> Result<RestoreError, MachineError> {
@@ -257,16 +264,15 @@ impl<M: Machine, T> Host<M, T> {
             // Nothing is deleted, because a restart may use the restored state.
             RestoreFailure::Machine(error) => return Err(error),
         };
-        self.machine.abandon_restore();
+        self.machine_mut().abandon_restore();
         Ok(refused)
     }
 
     /// Releases the pinned snapshot, and discards a restore in progress.
     pub(super) fn abandon_transfers(&mut self) {
-        self.kept = super::KeptResults::default();
         self.release_snapshot();
         if self.restore.take().is_some() {
-            self.machine.abandon_restore();
+            self.machine_mut().abandon_restore();
         }
     }
 

@@ -14,8 +14,7 @@ pub const MAX_WAITING_BATCHES: usize = 8;
 pub(super) struct Batch<T> {
     pub(super) first_index: u64,
     pub(super) entries: Vec<Entry>,
-    /// Number of the first entries, at which failed work is not kept yet.
-    pub(super) before_keeping: usize,
+    pub(super) keeps_failed_work: bool,
     pub(super) level: protocol::level::Level,
     pub(super) callers: crate::machine::Callers,
     pub(super) ticket: T,

@@ -4,40 +4,35 @@
 //! Call handlers have no state of their own. If one is dropped, because the caller disconnected or
 //! timed out, only the answer is lost. A snapshot ends with the connection that began it.
 
-mod pieces;
-
-use std::any::Any;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use futures_util::future::Either;
-use prost::Message as _;
-use protocol::compat::{Capabilities, MachineRequest};
-use protocol::internal::live::AWAIT_LIMIT;
-use protocol::internal::orders::{Answer, Order, Piece};
-use protocol::machine::agenda::Review;
-use protocol::machine::calls::{ApplyAnswer, Call, Description};
-use protocol::machine::queries::Queries;
+use protocol::machine::agenda::{Report, Review};
+use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::{
     AccessError, Applied, Apply, ApplyError, Attach, AttachError, BeginRestore, BeginSnapshot,
-    CommandResult, Discard, FinishRestore, Info, Notify, Query, QueryError, ReadSnapshot,
-    RestoreError, Restoring, SnapshotChunk, SnapshotError, SnapshotInfo, StateMachineService,
-    Validate, ValidationResult, WriteRestore,
+    CommandResult, Discard, FinishRestore, Info, Notify, QueryError, QuestionError, ReadSnapshot,
+    Reads, RestoreError, Restoring, SnapshotChunk, SnapshotError, SnapshotInfo,
+    StateMachineService, TablesError, Validate, ValidationResult, WriteRestore,
 };
+use protocol::tables::execution::{FailedMigration, Ran, Repeated, Repetition, RunRequest};
+use protocol::tables::functions::Functions;
+use protocol::tables::inspection::Inspection;
+use protocol::tables::live::{AWAIT_LIMIT, Written};
+use protocol::tables::proof::Proof;
+use protocol::wire::Json;
 use tarpc::context::Context;
-use tokio::sync::{Mutex as AsyncMutex, oneshot};
+use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 use tokio::task;
 use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
-use self::pieces::{Next, Pieces};
 use crate::kv;
-use crate::machine::any::AnyMachine;
-use crate::machine::runs_once::Observed;
+use crate::machine::hosted::Hosted;
+use crate::machine::tables::{DryRun, Observed, TablesMachine};
 use crate::machine::{Machine, MachineError};
 use crate::os::mutex::locked;
-use crate::server::host::attempts::{queues, tables_of};
-use crate::server::host::orders::{OrderError, keep_tables, obey};
 use crate::server::host::{PinnedSnapshot, SNAPSHOT_IDLE};
 use crate::server::worker::{LiveHost, MachineHandle, deliver};
 
@@ -59,9 +54,26 @@ struct Session {
     snapshot: Mutex<Option<Arc<PinnedSnapshot>>>,
     /// Locked while a piece is read, so that each connection uses at most one thread.
     read_lock: Arc<AsyncMutex<()>>,
-    pieces: Mutex<Pieces>,
     /// The tables that it has attached to.
-    observed: Mutex<Option<Weak<dyn Observed>>>,
+    tables: Mutex<Option<AttachedTables>>,
+}
+
+/// What a connection learns from tables without their thread.
+#[derive(Clone)]
+struct AttachedTables {
+    observed: Option<Weak<dyn Observed>>,
+    ended_attempts: watch::Receiver<u64>,
+}
+
+impl Session {
+    fn note_attached(&self, boot: u64, tables: Option<&dyn TablesMachine>) {
+        let attached = |it: &dyn TablesMachine| AttachedTables {
+            observed: it.observed(),
+            ended_attempts: it.ended_attempts(),
+        };
+        *locked(&self.tables) = tables.map(attached);
+        *locked(&self.boot) = Some(boot);
+    }
 }
 
 impl<M> Clone for Connection<M> {
@@ -70,7 +82,7 @@ impl<M> Clone for Connection<M> {
     }
 }
 
-impl<M: Machine> Connection<M> {
+impl<M: Hosted> Connection<M> {
     /// Starts without an attached boot.
     pub fn new(machine: MachineHandle<M>) -> Connection<M> {
         Connection { machine, session: Arc::default() }
@@ -80,186 +92,36 @@ impl<M: Machine> Connection<M> {
     /// is the newest.
     fn check_attached(&self, boot: u64) -> Result<(), AccessError> {
         let attached = *locked(&self.session.boot);
-        if attached == Some(boot) { Ok(()) } else { Err(self.not_attached()) }
+        if attached == Some(boot) { Ok(()) } else { Err(AccessError::NotAttached) }
     }
 
-    /// Tells a ping whether the state machine still runs.
-    fn not_attached(&self) -> AccessError {
-        if self.machine.is_running() { AccessError::NotAttached } else { AccessError::Stopping }
-    }
-
-    /// Applies a batch. `then` sees the state right after it, unless the batch must wait.
-    async fn apply_and(
+    /// Does something with the tables, on their thread.
+    async fn with_tables<A: Send + 'static>(
         &self,
-        request: Apply,
-        then: impl FnOnce(&M) + Send + 'static,
-    ) -> Result<Applied, ApplyError> {
-        self.check_attached(request.boot)?;
-        let (ticket, answer) = oneshot::channel();
-        self.machine.run_or_send(request.entries.len_bytes(), move |host| {
-            let answers = host.apply(Instant::now(), &request, ticket)?;
-            then(host.machine());
-            deliver(answers);
-            Ok(())
-        })?;
-        answer.await.map_err(|_gone| AccessError::Stopping)?
-    }
-
-    async fn apply_call(&self, request: Apply) -> Result<CommandResult, AccessError> {
-        let (tell, mut told) = oneshot::channel();
-        let tell = |machine: &M| {
-            let agenda = machine.agenda().map(|it| (machine.applied().index, it));
-            drop(tell.send((agenda, machine.take_traces())));
-        };
-        match self.apply_and(request, tell).await {
-            Ok(applied) => {
-                let mut answer = ApplyAnswer::new(applied, None);
-                (answer.agenda, answer.traces) = told.try_recv().unwrap_or_default();
-                Ok(CommandResult::Done(answer.encode()))
-            }
-            Err(ApplyError::Access(error)) => Err(error),
-            Err(error) => Ok(CommandResult::Refused(error.to_string().into())),
-        }
-    }
-
-    /// Takes a piece of an order for tables, and returns a piece of the answer.
-    async fn order(&self, piece: Piece) -> Result<Piece, OrderError> {
-        let (boot, bytes) = (piece.boot, piece.bytes.len());
-        if piece.offset == 0 && piece.bytes == Order::KeepTables(true).into_bytes() {
-            let asked = self.machine.ask(bytes, |host| {
-                keep_tables(host);
-                Ok(Piece::default())
-            });
-            return Ok(asked.await?);
-        }
+        boot: u64,
+        work: impl FnOnce(&mut dyn TablesMachine) -> Result<A, MachineError> + Send + 'static,
+    ) -> Result<A, TablesError> {
         self.check_attached(boot)?;
-        let next = locked(&self.session.pieces).take(piece)?;
-        let order = match next {
-            Next::Reply(piece) => return Ok(piece),
-            Next::Obey(order) => order,
-        };
-        let asked = self.machine.ask(bytes, move |host| {
-            obey(host, (boot, &order), |it| {
-                (it as &mut dyn Any).downcast_mut().and_then(AnyMachine::runs_once)
-            })
-        });
-        let answer = asked.await??.map_or_default(Answer::into_bytes);
-        Ok(locked(&self.session.pieces).begin_answer(answer))
+        self.machine.ask(0, move |host| host.with_tables(boot, |it| work(it).map(Ok))).await?
     }
 
-    async fn describe(&self, boot: u64) -> Result<CommandResult, AccessError> {
-        self.check_attached(boot)?;
-        let describe = |it: &M| {
-            let mut description = Description::new(it.surroundings(), it.is_durable());
-            if let Some(machine) = (it as &dyn Any).downcast_ref::<AnyMachine>() {
-                description.lacks_program = machine.lacks_program().map(str::to_owned);
-                description.not_admitted = machine.step_to_admission();
-            }
-            description
-        };
-        let asked = self.machine.ask(0, move |host| {
-            Ok(Some(host.machine()).filter(|it| it.is_running()).map(describe))
-        });
-        Ok(CommandResult::Done(asked.await?.ok_or(AccessError::Stopping)?.encode()))
-    }
-
-    async fn review(&self, boot: u64, review: Review) -> Result<CommandResult, AccessError> {
-        self.check_attached(boot)?;
-        let (reply, report) = oneshot::channel();
-        self.machine.run_or_send(0, move |host| {
-            // If the caller is gone, it could start an effect that nobody asks for.
-            if !reply.is_closed() {
-                drop(reply.send(host.review(boot, &review)?.map(|report| (report, queues(host)))));
-            }
-            Ok(())
-        })?;
-        Ok(match report.await.map_err(|_gone| AccessError::Stopping)?? {
-            (report, Some(queues)) => queues.into_result(report),
-            (report, None) => report.into_result(),
-        })
-    }
-
-    async fn await_attempt(&self, count: u64) -> Result<CommandResult, AccessError> {
-        locked(&self.session.boot).ok_or(AccessError::NotAttached)?;
-        let asked = self.machine.ask(0, |host| Ok(tables_of(host).map(|it| it.ended_attempts())));
-        let mut ends = asked.await?.ok_or(AccessError::Stopping)?;
-        let count =
-            *ends.wait_for(|now| *now != count).await.map_err(|_gone| AccessError::Stopping)?;
-        Ok(CommandResult::Done(count.to_be_bytes().to_vec().into()))
-    }
-
-    fn observed(&self) -> Result<Arc<dyn Observed>, AccessError> {
-        locked(&self.session.observed).as_ref().and_then(Weak::upgrade).ok_or(self.not_attached())
-    }
-
-    async fn await_writes(&self, count: u64) -> Result<CommandResult, AccessError> {
-        let mut written = self.observed()?.written();
-        let waited = timeout(AWAIT_LIMIT, written.wait_for(|now| now.count != count));
-        if waited.await.is_ok_and(|it| it.is_err()) {
-            return Err(AccessError::Stopping);
-        }
-        let bytes = written.borrow().encode_to_vec();
-        Ok(CommandResult::Done(bytes.into()))
-    }
-
-    async fn functions(&self, with_queues: bool) -> Result<CommandResult, AccessError> {
-        let tables = self.observed()?;
-        let json = move || serde_json::to_vec(&tables.functions(with_queues)).unwrap_or_default();
-        let json = protocol::task::spawn_blocking(json).await;
-        Ok(CommandResult::Done(json.map_err(|_panic| AccessError::Stopping)?.into()))
-    }
-
-    /// Answers [`Query::for_checksum`]. Commands continue while another thread reads the state.
-    async fn checksum(&self, index: u64) -> Result<CommandResult, AccessError> {
-        let attached = *locked(&self.session.boot);
-        attached.ok_or(AccessError::NotAttached)?;
-        let state = self.machine.ask(0, move |host| host.comparable(index)).await?;
-        let sum = task::spawn_blocking(move || state?.checksum()).await;
-        Ok(match sum.unwrap_or_else(|panic| Err(panic.to_string())) {
-            Ok(sum) => CommandResult::Done(sum.to_be_bytes().to_vec().into()),
-            Err(reason) => CommandResult::Refused(reason.into()),
-        })
-    }
-
-    async fn read(
+    /// Asks the tables of a dry run, on their thread.
+    async fn ask_dry_run<A: Send + 'static>(
         &self,
-        request: Query,
-        time_ms: Option<u64>,
-    ) -> Result<CommandResult, QueryError> {
-        self.check_attached(request.boot)?;
-        let asked = self.machine.ask(request.query.len(), move |host| {
-            let may_begin = host.check_query(&request).is_ok();
-            let begin = |time_ms| host.machine().query_beside(&request.query, time_ms);
-            Ok(match time_ms.filter(|_| may_begin).and_then(begin) {
-                Some(answer) => Either::Left(answer),
-                None => Either::Right(host.query_at(&request, time_ms)?),
-            })
-        });
-        match asked.await? {
-            Either::Left(answer) => Ok(answer.await.map_err(|_gone| AccessError::Stopping)?),
-            Either::Right(answer) => answer,
-        }
+        boot: u64,
+        question: impl FnOnce(&dyn DryRun) -> Result<A, MachineError> + Send + 'static,
+    ) -> Result<A, TablesError> {
+        let answer = self.with_tables(boot, |tables| tables.dry_run().map(question).transpose());
+        answer.await?.ok_or(TablesError::NoDryRun)
     }
 
-    /// Answers a call of the key-value store with many reads.
-    async fn queries(&self, bytes: usize, request: Queries) -> Result<CommandResult, QueryError> {
-        self.check_attached(request.boot)?;
-        let (reply, answers) = oneshot::channel();
-        let may_be_slow = request.queries.iter().any(kv::is_list);
-        let is_one_pass = may_be_slow && matches!(&*request.queries, [one] if kv::is_one_pass(one));
-        let work = move |host: &mut LiveHost<M>| {
-            let began = Instant::now();
-            drop(reply.send(host.queries(request, || began.elapsed() < QUERIES_TIME)?));
-            Ok(())
-        };
-        if is_one_pass {
-            self.machine.run_if(M::is_small, bytes, work)
-        } else if may_be_slow {
-            self.machine.send(bytes, work)
-        } else {
-            self.machine.run_or_send(bytes, work)
-        }?;
-        Ok(answers.await.map_err(|_gone| AccessError::Stopping)??.into_result())
+    fn tables(&self) -> Result<AttachedTables, TablesError> {
+        locked(&self.session.tables).clone().ok_or(TablesError::NoTables)
+    }
+
+    fn observed(&self) -> Result<Arc<dyn Observed>, TablesError> {
+        let observed = self.tables()?.observed.ok_or(TablesError::NoTables)?;
+        Ok(observed.upgrade().ok_or(AccessError::Stopping)?)
     }
 
     /// Reads a piece on a separate thread, because reading blocks.
@@ -295,19 +157,14 @@ impl<M: Machine> Connection<M> {
     }
 }
 
-fn with_calls(mut info: Info) -> Info {
-    Capabilities::announce_calls(&mut info.version);
-    info
-}
-
-impl<M: Machine> StateMachineService for Connection<M> {
+impl<M: Hosted> StateMachineService for Connection<M> {
     async fn attach(self, _: Context, request: Attach) -> Result<Info, AttachError> {
         let Attach { cluster, node, boot, .. } = request;
         let session = Arc::clone(&self.session);
         let asked = self.machine.ask(0, move |host| {
             let (answer, fenced) = host.attach(&request)?;
             if answer.is_ok() {
-                *locked(&session.observed) = tables_of(host).and_then(|it| it.observed());
+                session.note_attached(boot, host.hosted().tables());
             }
             deliver(fenced);
             Ok(answer)
@@ -315,53 +172,229 @@ impl<M: Machine> StateMachineService for Connection<M> {
         let answer = asked.await;
         if let Some(panic) = self.machine.panic() {
             self.machine.panic_reported().notify_one();
-            return Err(AttachError::NotRunning { reason: panic.reason(), poison: panic.poison });
+            return Err(AttachError::NotRunning(panic.failure()));
         }
+
         let answer = answer?;
         let (cluster, node) = (format!("{cluster:032x}"), format!("{node:016x}"));
         match &answer {
             Ok(Info { applied_index, durable_index, .. }) => {
-                *locked(&self.session.boot) = Some(boot);
                 info!(cluster, node, boot, applied_index, durable_index, "raft attached");
             }
             // The failure itself was logged.
-            Err(AttachError::NotRunning { reason, .. }) => {
-                debug!(reason, "the program does not run");
-            }
+            Err(AttachError::NotRunning(failure)) => debug!(%failure, "the program does not run"),
             Err(error) => warn!(cluster, node, boot, %error, "attach refused"),
         }
-        answer.map(with_calls)
+        answer
     }
 
     async fn apply(self, _: Context, request: Apply) -> Result<Applied, ApplyError> {
-        self.apply_and(request, |_| ()).await
+        self.check_attached(request.boot)?;
+        let (ticket, answer) = oneshot::channel();
+        self.machine.run_or_send(request.entries.len_bytes(), move |host| {
+            host.apply(Instant::now(), &request, ticket).map(deliver)
+        })?;
+        answer.await.map_err(|_gone| AccessError::Stopping)?
     }
 
-    async fn query(self, _: Context, request: Query) -> Result<CommandResult, QueryError> {
-        let bytes = request.query.len();
-        match MachineRequest::of(request) {
-            MachineRequest::Call(Call::Apply(request)) => Ok(self.apply_call(request).await?),
-            MachineRequest::Call(Call::Describe(boot)) => Ok(self.describe(boot).await?),
-            MachineRequest::Call(Call::Timers(boot, selection)) => {
-                self.check_attached(boot)?;
-                Ok(self.machine.ask(bytes, move |host| host.timers(selection)).await??)
+    // `raft` has one run and one repetition in flight, so their bytes need not count towards the limit of the queue.
+
+    async fn run(self, _: Context, boot: u64, request: RunRequest) -> Result<Ran, TablesError> {
+        self.check_attached(boot)?;
+        self.machine.ask(0, move |host| host.run(boot, &request)).await?
+    }
+
+    async fn repeat(
+        self,
+        _: Context,
+        boot: u64,
+        repetition: Repetition,
+    ) -> Result<Repeated, TablesError> {
+        self.check_attached(boot)?;
+        self.machine.ask(0, move |host| host.repeat(boot, &repetition)).await?
+    }
+
+    async fn go_back(
+        self,
+        _: Context,
+        boot: u64,
+        FailedMigration { version, reason }: FailedMigration,
+    ) -> Result<(), TablesError> {
+        let go_back = move |tables: &mut dyn TablesMachine| {
+            tables.go_back(version, &reason);
+            Ok(())
+        };
+        self.with_tables(boot, go_back).await
+    }
+
+    async fn review(self, _: Context, boot: u64, review: Review) -> Result<Report, AccessError> {
+        self.check_attached(boot)?;
+        let (reply, report) = oneshot::channel();
+        self.machine.run_or_send(0, move |host| {
+            // If the caller is gone, it could start an effect that nobody asks for.
+            if !reply.is_closed() {
+                drop(reply.send(host.review(boot, &review)?));
             }
-            MachineRequest::Call(Call::Order(piece)) => match self.order(piece).await {
-                Ok(piece) => Ok(CommandResult::Done(piece.encode_to_vec().into())),
-                Err(OrderError::Access(error)) => Err(error.into()),
-                Err(error) => Ok(CommandResult::Refused(error.to_string().into())),
-            },
-            MachineRequest::Call(Call::AwaitAttempt(count)) => {
-                Ok(self.await_attempt(count).await?)
+            Ok(())
+        })?;
+        report.await.map_err(|_gone| AccessError::Stopping)?
+    }
+
+    async fn checksum(self, _: Context, boot: u64, index: u64) -> Result<u64, QuestionError> {
+        self.check_attached(boot)?;
+        let state = self.machine.ask(0, move |host| host.comparable(index)).await?;
+
+        // Commands continue while another thread reads the state.
+        let sum = task::spawn_blocking(move || state?.checksum()).await;
+        sum.unwrap_or_else(|panic| Err(panic.to_string())).map_err(QuestionError::Declined)
+    }
+
+    async fn begin_restore(
+        self,
+        _: Context,
+        request: BeginRestore,
+    ) -> Result<Restoring, RestoreError> {
+        self.check_attached(request.boot)?;
+        self.machine.ask(0, move |host| host.begin_restore(&request)).await?
+    }
+
+    async fn write_restore(
+        self,
+        _: Context,
+        request: WriteRestore,
+    ) -> Result<Restoring, RestoreError> {
+        self.check_attached(request.boot)?;
+        self.machine.ask(request.bytes.len(), move |host| host.write_restore(&request)).await?
+    }
+
+    async fn finish_restore(
+        self,
+        _: Context,
+        request: FinishRestore,
+    ) -> Result<Info, RestoreError> {
+        self.check_attached(request.boot)?;
+        let info = self.machine.ask(0, move |host| host.finish_restore(&request)).await??;
+        info!(applied_index = info.applied_index, "snapshot restored");
+        Ok(info)
+    }
+
+    async fn discard(self, _: Context, request: Discard) -> Result<(), AccessError> {
+        self.check_attached(request.boot)?;
+        warn!(reason = request.reason, "raft discards the state");
+        self.machine.ask(0, move |host| host.discard(&request)).await?
+    }
+
+    async fn attach_beside(self, _: Context, request: Attach) -> Result<(), AccessError> {
+        let session = Arc::clone(&self.session);
+        let asked = self.machine.ask(0, move |host| {
+            let accepted = host.attach_beside(&request);
+            Ok(accepted.map(|()| session.note_attached(request.boot, host.hosted().tables())))
+        });
+        asked.await?
+    }
+
+    async fn ping(self, _: Context) -> bool {
+        self.machine.is_running()
+    }
+
+    async fn read(self, _: Context, request: Reads) -> Result<Vec<CommandResult>, QueryError> {
+        self.check_attached(request.boot)?;
+        let bytes = request.queries.iter().map(bytes::Bytes::len).sum();
+        let may_be_slow = request.queries.iter().any(kv::is_list);
+        let is_one_pass = may_be_slow && matches!(&*request.queries, [one] if kv::is_one_pass(one));
+
+        let (reply, answer) = oneshot::channel();
+        let work = move |host: &mut LiveHost<M>| {
+            // If the caller is gone, the queries would only delay other calls.
+            if !reply.is_closed() {
+                let began = Instant::now();
+                drop(reply.send(match host.read_beside(&request) {
+                    Some(running) => Either::Left(running),
+                    None => Either::Right(host.read(&request, || began.elapsed() < QUERIES_TIME)?),
+                }));
             }
-            MachineRequest::Call(Call::AwaitWrites(count)) => Ok(self.await_writes(count).await?),
-            MachineRequest::Call(Call::Functions(queues)) => Ok(self.functions(queues).await?),
-            MachineRequest::Read(request, time_ms) => self.read(request, time_ms).await,
-            MachineRequest::ReadMany(queries) => self.queries(bytes, queries).await,
-            MachineRequest::Checksum(index) => Ok(self.checksum(index).await?),
-            MachineRequest::Review(boot, review) => Ok(self.review(boot, review).await?),
-            MachineRequest::Ping | MachineRequest::Call(_) | _ => Err(self.not_attached().into()),
+            Ok(())
+        };
+        if is_one_pass {
+            self.machine.run_if(Machine::is_small, bytes, work)
+        } else if may_be_slow {
+            self.machine.send(bytes, work)
+        } else {
+            self.machine.run_or_send(bytes, work)
+        }?;
+
+        match answer.await.map_err(|_gone| AccessError::Stopping)? {
+            Either::Left(running) => {
+                Ok(vec![running.await.map_err(|_gone| AccessError::Stopping)??])
+            }
+            Either::Right(results) => results,
         }
+    }
+
+    async fn notify(self, _: Context, request: Notify) -> Result<(), AccessError> {
+        self.check_attached(request.boot)?;
+        self.machine.ask(0, move |host| host.notify(&request)).await?
+    }
+
+    async fn validate(
+        self,
+        _: Context,
+        request: Validate,
+    ) -> Result<ValidationResult, AccessError> {
+        self.check_attached(request.boot)?;
+        self.machine.ask(request.command.len(), move |host| host.validate(&request)).await?
+    }
+
+    async fn timers(
+        self,
+        _: Context,
+        boot: u64,
+        Json(selection): Json<Selection>,
+    ) -> Result<Json<Listing>, QuestionError> {
+        self.check_attached(boot)?;
+        self.machine.ask(0, move |host| host.timers(selection)).await?.map(Json)
+    }
+
+    async fn await_attempt(self, _: Context, count: u64) -> Result<u64, TablesError> {
+        let mut ended = self.tables()?.ended_attempts;
+        let now = ended.wait_for(|now| *now != count).await;
+        Ok(*now.map_err(|_gone| AccessError::Stopping)?)
+    }
+
+    async fn await_writes(self, _: Context, count: u64) -> Result<Written, TablesError> {
+        let mut written = self.observed()?.written();
+        let waited = timeout(AWAIT_LIMIT, written.wait_for(|now| now.count != count));
+        if waited.await.is_ok_and(|it| it.is_err()) {
+            return Err(AccessError::Stopping.into());
+        }
+        Ok(written.borrow().clone())
+    }
+
+    async fn functions(
+        self,
+        _: Context,
+        with_queues: bool,
+    ) -> Result<Json<Functions>, TablesError> {
+        let tables = self.observed()?;
+        let functions = protocol::task::spawn_blocking(move || tables.functions(with_queues)).await;
+        Ok(Json(functions.map_err(|_panic| AccessError::Stopping)?))
+    }
+
+    async fn interrupt_effects(self, _: Context, boot: u64) -> Result<(), TablesError> {
+        let interrupt = |tables: &mut dyn TablesMachine| {
+            tables.interrupt_effects();
+            Ok(())
+        };
+        self.with_tables(boot, interrupt).await
+    }
+
+    async fn purge(self, _: Context, boot: u64) -> Result<(), TablesError> {
+        let purged = self.with_tables(boot, |tables| tables.purge()).await?;
+        purged.map_err(|error| TablesError::Storage(error.to_string()))
+    }
+
+    async fn is_purged(self, _: Context, boot: u64) -> Result<bool, TablesError> {
+        self.with_tables(boot, |tables| Ok(tables.is_purged())).await
     }
 
     async fn begin_snapshot(
@@ -412,53 +445,26 @@ impl<M: Machine> StateMachineService for Connection<M> {
         self.read_piece(snapshot, offset).await
     }
 
-    async fn begin_restore(
+    async fn fits_tables(self, _: Context, boot: u64) -> Result<bool, TablesError> {
+        self.ask_dry_run(boot, |it| it.fits_tables()).await
+    }
+
+    async fn missing_migrations(self, _: Context, boot: u64) -> Result<Vec<String>, TablesError> {
+        let missing = self.ask_dry_run(boot, |it| it.missing_migrations()).await?;
+        missing.map_err(|error| TablesError::Storage(error.to_string()))
+    }
+
+    async fn inspect_work(self, _: Context, boot: u64) -> Result<Option<Inspection>, TablesError> {
+        self.ask_dry_run(boot, |it| it.inspect_work()).await
+    }
+
+    async fn replay_workflows(
         self,
         _: Context,
-        request: BeginRestore,
-    ) -> Result<Restoring, RestoreError> {
-        self.check_attached(request.boot)?;
-        self.machine.ask(0, move |host| host.begin_restore(&request)).await?
-    }
-
-    async fn write_restore(
-        self,
-        _: Context,
-        request: WriteRestore,
-    ) -> Result<Restoring, RestoreError> {
-        self.check_attached(request.boot)?;
-        self.machine.ask(request.bytes.len(), move |host| host.write_restore(&request)).await?
-    }
-
-    async fn finish_restore(
-        self,
-        _: Context,
-        request: FinishRestore,
-    ) -> Result<Info, RestoreError> {
-        self.check_attached(request.boot)?;
-        let info = self.machine.ask(0, move |host| host.finish_restore(&request)).await??;
-        info!(applied_index = info.applied_index, "snapshot restored");
-        Ok(with_calls(info))
-    }
-
-    async fn notify(self, _: Context, request: Notify) -> Result<(), AccessError> {
-        self.check_attached(request.boot)?;
-        self.machine.ask(0, move |host| host.notify(&request)).await?
-    }
-
-    async fn validate(
-        self,
-        _: Context,
-        request: Validate,
-    ) -> Result<ValidationResult, AccessError> {
-        self.check_attached(request.boot)?;
-        self.machine.ask(request.command.len(), move |host| host.validate(&request)).await?
-    }
-
-    async fn discard(self, _: Context, request: Discard) -> Result<(), AccessError> {
-        self.check_attached(request.boot)?;
-        warn!(reason = request.reason, "raft discards the state");
-        self.machine.ask(0, move |host| host.discard(&request)).await?
+        boot: u64,
+        so_far: Proof,
+    ) -> Result<Proof, TablesError> {
+        self.ask_dry_run(boot, |it| it.replay_workflows(so_far)).await
     }
 }
 

@@ -26,6 +26,7 @@ use tokio::sync::{Notify, oneshot};
 pub(crate) use self::panic::{Panic, panic_text};
 pub use self::sync_timer::SyncPolicy;
 use self::sync_timer::SyncTimer;
+use crate::machine::hosted::Hosted;
 use crate::machine::{Machine, MachineError};
 use crate::os::mutex::locked;
 use crate::server::host::{ApplyAnswers, Host};
@@ -93,7 +94,7 @@ impl<M> Clone for MachineHandle<M> {
     }
 }
 
-impl<M: Machine> MachineHandle<M> {
+impl<M: Hosted> MachineHandle<M> {
     /// Queues work without blocking. `bytes` is the size of its request.
     ///
     /// # Errors
@@ -121,7 +122,7 @@ impl<M: Machine> MachineHandle<M> {
     /// Like [`MachineHandle::run_or_send`], for work that is quick only in some states.
     pub(crate) fn run_if(
         &self,
-        is_quick: impl FnOnce(&M) -> bool,
+        is_quick: impl FnOnce(&dyn Machine) -> bool,
         bytes: usize,
         work: impl FnOnce(&mut LiveHost<M>) -> Result<(), MachineError> + Send + 'static,
     ) -> Result<(), AccessError> {
@@ -208,7 +209,7 @@ impl<M: Machine> MachineHandle<M> {
 ///
 /// # Errors
 /// The operating system cannot create a thread.
-pub fn spawn<M: Machine>(
+pub fn spawn<M: Hosted>(
     host: LiveHost<M>,
     policy: SyncPolicy,
 ) -> std::io::Result<(MachineHandle<M>, Ended)> {
@@ -252,7 +253,7 @@ struct Worker<M> {
 }
 
 /// The lock is free only while the thread waits for a message. At its end, the slot is empty.
-fn run_and_record_panic<M: Machine>(
+fn run_and_record_panic<M: Hosted>(
     slot: &Mutex<Option<Worker<M>>>,
     messages: Receiver<Message<M>>,
 ) -> Result<(), MachineError> {
@@ -269,7 +270,7 @@ fn run_and_record_panic<M: Machine>(
     })
 }
 
-fn run<M: Machine>(
+fn run<M: Hosted>(
     slot: &Mutex<Option<Worker<M>>>,
     messages: &Receiver<Message<M>>,
 ) -> Result<(), MachineError> {
@@ -288,7 +289,7 @@ fn run<M: Machine>(
     }
 }
 
-impl<M: Machine> Worker<M> {
+impl<M: Hosted> Worker<M> {
     /// Returns whether the thread goes on.
     fn handle(
         &mut self,

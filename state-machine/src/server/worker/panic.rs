@@ -8,10 +8,12 @@ use std::fs;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use protocol::machine::failure::{PANICKED, PANICKED_AT_COMMAND, at_entries, one_line};
+use protocol::machine::failure::{
+    Failure, FailureKind, PANICKED, PANICKED_AT_COMMAND, at_entries, one_line,
+};
 
 use super::LiveHost;
-use crate::machine::Machine;
+use crate::machine::hosted::Hosted;
 
 const SUSPECTS_FILE: &str = "panicked-at";
 
@@ -20,7 +22,7 @@ pub(crate) struct Panic {
     /// The message in one line, and the entries.
     pub(crate) text: String,
     /// The entry that has also caused the panic of the process before.
-    pub(crate) poison: Option<u64>,
+    poison: Option<u64>,
     entries: Option<RangeInclusive<u64>>,
     blames_command: bool,
 }
@@ -32,7 +34,7 @@ pub(crate) fn panic_text(payload: &(dyn Any + Send)) -> String {
 }
 
 impl Panic {
-    pub(super) fn new<M: Machine>(payload: &(dyn Any + Send), host: &LiveHost<M>) -> Panic {
+    pub(super) fn new<M: Hosted>(payload: &(dyn Any + Send), host: &LiveHost<M>) -> Panic {
         let entries = host.applying.clone();
         let text = at_entries(&panic_text(payload), entries.as_ref());
         let first = entries.as_ref().map(|entries| *entries.start());
@@ -52,6 +54,12 @@ impl Panic {
             if self.blames_command { PANICKED_AT_COMMAND } else { PANICKED },
             self.text
         )
+    }
+
+    /// Returns what `raft` is told.
+    pub(crate) fn failure(&self) -> Failure {
+        let Self { poison, blames_command, .. } = *self;
+        Failure { kind: FailureKind::Panicked, reason: self.reason(), poison, blames_command }
     }
 
     /// Notes the entries for the next process. If that fails, it only names the whole batch again.

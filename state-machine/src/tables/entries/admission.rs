@@ -3,10 +3,9 @@
 //! `raft` learns of them, refuses commands before the log, and starts no effect. But the log may have commands already, and
 //! each read would wait for their results. So the leader still runs each entry, and refuses whatever needs the program.
 
-use protocol::internal::brakes::PAUSED;
-use protocol::internal::edits::Edit;
-use protocol::internal::live::WATCHED;
-use protocol::machine::tables::Invocation;
+use protocol::tables::Invocation;
+use protocol::tables::edits::Edit;
+use protocol::tables::rejection::Rejection;
 use rusqlite::Connection;
 
 use super::Tables;
@@ -154,13 +153,12 @@ impl Tables {
     /// Returns the answer to a query of the program, unless the tables are admitted. It would miss the rows with old times.
     pub(crate) fn refusal_of_query(&self, query: &[u8]) -> Option<CommandResult> {
         let step = self.step_to_admission()?;
-        let call =
-            Invocation::parse(query.strip_prefix(WATCHED.as_bytes()).unwrap_or(query)).ok()?;
+        let call = Invocation::parse(query).ok()?;
         self.declaration.queries.contains_key(call.name).then(|| refusal(&step))
     }
 }
 
 /// Clients take it as they take a pause: the same call works once an operator has acted.
 fn refusal(step: &str) -> CommandResult {
-    CommandResult::Refused(format!("{PAUSED}{step}").into())
+    Rejection::Paused(step.into()).into_result()
 }

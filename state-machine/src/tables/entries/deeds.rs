@@ -1,4 +1,4 @@
-//! Finds the [deeds](protocol::internal::deeds) of an entry in a dry run.
+//! Finds the [deeds](protocol::tables::deeds) of an entry in a dry run.
 //!
 //! Two versions can write the same rows with other statements. So the entry is undone, and its writes are repeated while temporary
 //! triggers note each row. The program's own run never meets those triggers.
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use protocol::hex::to_hex;
-use protocol::internal::deeds::{Deed, Deeds, Fields, KEY_ID, Kind};
+use protocol::tables::deeds::{Deed, Deeds, Fields, KEY_ID, Kind};
 use rusqlite::Result;
 use rusqlite::types::ValueRef;
 use serde_json::{Value, json};

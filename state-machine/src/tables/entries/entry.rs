@@ -8,13 +8,11 @@ mod operations;
 mod selected;
 mod wake;
 
-use protocol::client::NO_ROOM;
-use protocol::internal::NOT_APPLIED;
-use protocol::internal::brakes::PAUSED;
-use protocol::internal::edits::Edit;
 use protocol::machine::failure::{RAISED, at_entries, one_line};
-use protocol::machine::tables::{Invocation, Refusal, SQL_QUERY};
 use protocol::machine::timers::Work;
+use protocol::tables::edits::Edit;
+use protocol::tables::rejection::Rejection;
+use protocol::tables::{Invocation, Refusal, SQL_QUERY};
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
 use xxhash_rust::xxh3::Xxh3;
@@ -296,11 +294,9 @@ impl<'a, M: Manner> Step<'a, M> {
         if !self.tables.declaration.commands.contains_key(command.name) {
             return Ok(self.tables.declaration.unknown("command", command.name).into_result());
         } else if self.is_paused(command.name) {
-            let reason = format!(
-                "{PAUSED}an operator has paused the command {}. Try again later",
-                command.name
-            );
-            return Ok(CommandResult::Refused(reason.into()));
+            let name = command.name;
+            let reason = format!("an operator has paused the command {name}. Try again later");
+            return Ok(Rejection::Paused(reason.into()).into_result());
         }
         let run = Run { caller, ..self.new_run(Kind::Command, command.name, &command.args) };
         let mut life_ms = keys::LIFE_MS;
@@ -311,9 +307,11 @@ impl<'a, M: Manner> Step<'a, M> {
             End::Raised(text) => {
                 return Ok(not_applied(&run, &format!("{RAISED}: {}", one_line(&text))));
             }
-            // A full disk is no failure of the command, so it is refused as by the quota.
-            End::Failed(text) if text.starts_with(NO_ROOM) => {
-                return Ok(CommandResult::Refused(text.into()));
+            // A full disk is no failure of the command, so it is refused as by the quota. The log has stored that with the last try.
+            End::Failed(stored)
+                if matches!(Rejection::decode(stored.as_bytes()), Some(Rejection::NoRoom(_))) =>
+            {
+                return Ok(CommandResult::Refused(stored.into()));
             }
             End::Failed(text) if self.has_timed_out => {
                 life_ms = keys::TIMEOUT_LIFE_MS;
@@ -574,5 +572,5 @@ pub(crate) fn kept(work: &Work) -> String {
 /// It is no [`Refusal`]. Clients tell by that whether the program has meant it.
 fn not_applied(run: &Run<'_>, reason: &str) -> CommandResult {
     let reason = at_entries(&reason, Some(&(run.index..=run.index)));
-    CommandResult::Refused(format!("{NOT_APPLIED}{reason}").into())
+    Rejection::Failed(reason.into()).into_result()
 }

@@ -24,10 +24,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::internal::orders::PausedSince;
 use protocol::level::{self, FLOOR, Level};
-use protocol::machine::calls::Trace;
+use protocol::machine::Trace;
 use protocol::machine::timers::{Listing, Selection};
+use protocol::tables::execution::PausedSince;
 
 use self::admission::Admission;
 pub(crate) use self::once::Terms;
@@ -75,7 +75,7 @@ pub(crate) struct Tables {
     pub(crate) holds_effects: bool,
     /// As committed.
     paused_versions: Paused,
-    /// See [`Queues::edits`](protocol::internal::queues::Queues::edits).
+    /// See [`Queues::edits`](protocol::tables::queues::Queues::edits).
     pub(crate) effect_edits: u64,
     /// Of the next entries. It is that of this build until a batch names one, as in trials and tests.
     pub(crate) level: Level,

@@ -8,11 +8,11 @@
 use std::time::Duration;
 
 use prost::Message;
-use protocol::client::NO_ROOM;
-use protocol::internal::orders::{self, Cause, Setback};
 use protocol::level::FLOOR;
 use protocol::machine::failure::one_line;
 use protocol::machine::timers::Work;
+use protocol::tables::execution::{self, Cause, Setback};
+use protocol::tables::rejection::Rejection;
 
 use super::entry::{Manner, Plans, Step};
 use super::proof::Unproven;
@@ -72,7 +72,7 @@ impl Tables {
         &mut self,
         terms: Terms<'_>,
         entries: &[Entry],
-    ) -> Result<(orders::Ran, Option<String>), MachineError> {
+    ) -> Result<(execution::Ran, Option<String>), MachineError> {
         assert!(self.level >= FLOOR, "the entries of older levels are only repeated");
 
         let mut once = Once {
@@ -83,7 +83,8 @@ impl Tables {
             last_run: None,
             deeds: None,
         };
-        let mut ran = orders::Ran { last_index: self.applied.index, ..orders::Ran::default() };
+        let mut ran =
+            execution::Ran { last_index: self.applied.index, ..execution::Ran::default() };
         let outcome = once.run_all(self, entries, &mut ran);
         self.sql.journal.take();
         if terms.free_bytes.is_some() {
@@ -129,7 +130,8 @@ fn setback(entry: u64, work: Option<&str>, cause: Cause, reason: &str) -> Stop {
 }
 
 fn no_room(entry: u64, work: Option<String>) -> Setback {
-    let reason = format!("{NO_ROOM}the writes of entry {entry} do not fit on the leader's disk");
+    let reason = format!("the writes of entry {entry} do not fit on the leader's disk");
+    let reason = Rejection::NoRoom(reason.into()).to_string();
     Setback { entry, work, cause: Cause::Machine.into(), reason }
 }
 
@@ -138,7 +140,7 @@ impl Once<'_> {
         &mut self,
         tables: &mut Tables,
         entries: &[Entry],
-        ran: &mut orders::Ran,
+        ran: &mut execution::Ran,
     ) -> Result<(), Stop> {
         if tables.uncommitted.is_some() {
             tables.undo()?;
@@ -173,7 +175,7 @@ impl Once<'_> {
         plans: &mut Plans,
         index: u64,
         entry: &Entry,
-    ) -> Result<orders::Run, Stop> {
+    ) -> Result<execution::Run, Stop> {
         let time_ms = entry.header.time_ms;
         self.last_run = None;
         // Its statements would be in the leader's transaction, but in no result entry.
@@ -199,7 +201,7 @@ impl Once<'_> {
         self.deeds = start.and_then(|start| start.deeds(tables, index, &writes));
         self.done.changes.add(&writes);
         self.done.refused.append(&mut self.refused);
-        let run = orders::Run::new(index, result, writes.encode_to_vec().into());
+        let run = execution::Run::new(index, result, writes.encode_to_vec().into());
         self.done.writes.push((index, run.writes.clone()));
         Ok(run)
     }

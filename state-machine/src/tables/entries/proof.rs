@@ -10,8 +10,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
-use protocol::internal::proof::Proof;
 use protocol::machine::versions::Version;
+use protocol::tables::proof::Proof;
 use rusqlite::{OptionalExtension, params};
 use serde::{Deserialize, Serialize};
 

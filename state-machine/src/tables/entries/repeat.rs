@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use prost::Message;
-use protocol::internal::edits::Edit;
-use protocol::internal::orders::{EntryWrites, Repeated, Repetition};
 use protocol::machine::timers::Work;
+use protocol::tables::edits::Edit;
+use protocol::tables::execution::{EntryWrites, Repeated, Repetition};
 use rusqlite::params_from_iter;
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol::internal::edits::{Part, Tally};
+use protocol::tables::edits::{Part, Tally};
 use rusqlite::config::DbConfig;
 use rusqlite::{OptionalExtension, params};
 

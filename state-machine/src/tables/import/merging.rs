@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol::internal::edits::{Keys, Merge, Part, Taken, Tally};
+use protocol::tables::edits::{Keys, Merge, Part, Taken, Tally};
 use rusqlite::config::DbConfig;
 use rusqlite::types::Value;
 

@@ -13,7 +13,7 @@ pub(super) mod rows;
 pub(super) mod shape;
 mod taken_ids;
 
-use protocol::internal::edits::{Plan, Step};
+use protocol::tables::edits::{Plan, Step};
 use rusqlite::config::DbConfig;
 use rusqlite::{OptionalExtension, params};
 

@@ -1,7 +1,7 @@
 //! The rows in a step of an import. Each is the number of its line or row in the source, and then its values, all as postcard.
 //! The log keeps these bytes, so they never change.
 
-use protocol::internal::edits::Part;
+use protocol::tables::edits::Part;
 use rusqlite::types::ValueRef;
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 
 use super::merging::{Fate, Staged, cells};
 use crate::tables::sql::{Failure, Mode, Sql, rejected};
-use protocol::internal::edits::Merge;
+use protocol::tables::edits::Merge;
 
 /// Half an order is worse than none, because nobody would notice it. A later merge with new ids then finds the whole order missing.
 pub(super) fn hold_back_parents(sql: &Sql, all: &[Staged]) -> Result<(), Failure> {

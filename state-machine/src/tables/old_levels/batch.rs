@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol::machine::calls::Trace;
+use protocol::machine::Trace;
 use protocol::machine::timers::Work;
 
 use super::own_tables;

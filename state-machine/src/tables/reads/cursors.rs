@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use protocol::internal::{LAST_PAGE, MORE_PAGES};
-use protocol::machine::tables::Refusal;
+use protocol::tables::Refusal;
 use serde_json::json;
 
 use super::Database;

@@ -12,14 +12,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, atomic::AtomicBool};
 
-use protocol::internal::{functions::Functions, live::Written};
+use protocol::tables::{functions::Functions, live::Written};
 use rusqlite::FileControl;
 use tokio::sync::watch;
 
-pub(crate) use self::queries::{Reader, query_failed, unavailable};
+pub(crate) use self::queries::{Reader, query_failed};
 use super::sql::{Sql, live::Announcer};
 use super::work::numbers::Numbers;
-use crate::machine::runs_once::Observed;
+use crate::machine::tables::Observed;
 use crate::os::mutex::locked;
 
 /// The file, for other threads.

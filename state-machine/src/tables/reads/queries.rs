@@ -6,12 +6,10 @@ use std::time::{Duration, Instant};
 
 use prost::Message;
 use protocol::internal::SCRATCH_VARIABLE;
-use protocol::internal::live::{Reading, WATCHED};
 use protocol::machine::MAX_RESULT_BYTES;
 use protocol::machine::failure::one_line;
-use protocol::machine::tables::{
-    Invocation, OPENAPI_QUERY, Refusal, SIZE_QUERY, SQL_QUERY, UNAVAILABLE,
-};
+use protocol::tables::live::Reading;
+use protocol::tables::{Invocation, OPENAPI_QUERY, Refusal, SIZE_QUERY, SQL_QUERY};
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -20,6 +18,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::wal::SHORT_QUERY;
 use super::{Database, cursors};
 use crate::machine::CommandResult;
+use crate::machine::tables::{QueryOutcome, TablesQuery, Unavailable};
 use crate::os::mutex::locked;
 use crate::tables::schema::{Declaration, openapi, schedules};
 use crate::tables::sql::{Failure, Mode, Sql, Words, is_damage};
@@ -55,11 +54,6 @@ pub(crate) fn query_failed(detail: impl Into<String>) -> CommandResult {
     Refusal::new("QueryFailed", detail).into_result()
 }
 
-/// Returns the answer to a query that may work later, or on another node.
-pub(crate) fn unavailable(detail: impl Into<String>) -> CommandResult {
-    Refusal::new(UNAVAILABLE, detail).into_result()
-}
-
 impl Reader {
     pub(crate) fn new(database: Arc<Database>, cluster: u128) -> Self {
         Self { sql: None, database, cluster, limit: QUERY_LIMIT }
@@ -74,14 +68,13 @@ impl Reader {
     pub(crate) fn answer(
         &mut self,
         (rules, declaration): (&dyn Rules, &Declaration),
-        query: &[u8],
-        time_ms: u64,
+        &TablesQuery { ref bytes, time_ms, is_watched }: &TablesQuery,
         patience: Instant,
-    ) -> Result<CommandResult, Broken> {
-        let watched = query.strip_prefix(WATCHED.as_bytes());
-        let query = match Invocation::parse(watched.unwrap_or(query)) {
+    ) -> Result<QueryOutcome, Broken> {
+        let query = match Invocation::parse(bytes) {
             Ok(query) if query.name == OPENAPI_QUERY => {
-                return Ok(CommandResult::Done(openapi::describe(declaration).to_string().into()));
+                let document = openapi::describe(declaration).to_string();
+                return Ok(Ok(CommandResult::Done(document.into())));
             }
             Ok(query) if query.name == WARNINGS_QUERY => {
                 let mut own = crate::tables::schema::migrations::warnings(declaration);
@@ -89,7 +82,7 @@ impl Reader {
                 own.extend(crate::tables::sql::advice::told());
                 let all = [&declaration.warnings, &declaration.flaws, &own];
                 let lines = all.into_iter().flatten().map(|it| one_line(it) + "\n");
-                return Ok(CommandResult::Done(lines.collect::<String>().into()));
+                return Ok(Ok(CommandResult::Done(lines.collect::<String>().into())));
             }
             Ok(query)
                 if [SQL_QUERY, SIZE_QUERY].contains(&query.name)
@@ -97,8 +90,8 @@ impl Reader {
             {
                 query
             }
-            Ok(query) => return Ok(declaration.unknown("query", query.name).into_result()),
-            Err(refusal) => return Ok(refusal.into_result()),
+            Ok(query) => return Ok(Ok(declaration.unknown("query", query.name).into_result())),
+            Err(refusal) => return Ok(Ok(refusal.into_result())),
         };
         let database = Arc::clone(&self.database);
         let Self { cluster, limit: usual_limit, .. } = *self;
@@ -116,7 +109,7 @@ impl Reader {
             }
             let run = Run::new(Kind::Query, name, args, (index, time_ms));
             let mut answers = Answers::new(sql, &run, cluster, limit);
-            answers.words = watched.map(|_| Words::default());
+            answers.words = is_watched.then(Words::default);
             let ran = match answers.run(rules, 0)? {
                 Ran::Slow if lacks_room => Ran::Ended(End::Failed(Broken::HoldsWal.to_string())),
                 Ran::Broken(Broken::Hangs) if lacks_room => Ran::Broken(Broken::HoldsWal),
@@ -128,30 +121,37 @@ impl Reader {
                 None => Ok(ran),
             }
         });
-        Ok(match ran {
-            Ok(Ran::Ended(End::Value(value))) => CommandResult::Done(value),
-            Ok(Ran::Ended(End::Refused(refusal))) => refusal.into_result(),
-            Ok(Ran::Ended(End::Raised(error) | End::Failed(error))) => query_failed(error),
-            Ok(Ran::Slow) if limit < usual_limit => query_failed(Broken::HoldsWal.to_string()),
-            Ok(Ran::Slow) => query_failed(too_slow(limit)),
-            Ok(Ran::Broken(broken)) => return Err(broken),
+        let ran = match ran {
+            Ok(Some(ran)) => ran,
+            Ok(None) => {
+                return Ok(Err(Unavailable("the migrations have not ended yet".to_owned())));
+            }
             Err(error) => {
                 if is_damage(&error) {
                     self.database.damage.get_or_init(|| error.to_string());
                 }
-                unavailable(format!("this node cannot read its tables: {error}"))
+                return Ok(Err(Unavailable(format!("this node cannot read its tables: {error}"))));
             }
-        })
+        };
+        Ok(Ok(match ran {
+            Ran::Ended(End::Value(value)) => CommandResult::Done(value),
+            Ran::Ended(End::Refused(refusal)) => refusal.into_result(),
+            Ran::Ended(End::Raised(error) | End::Failed(error)) => query_failed(error),
+            Ran::Slow if limit < usual_limit => query_failed(Broken::HoldsWal.to_string()),
+            Ran::Slow => query_failed(too_slow(limit)),
+            Ran::Broken(broken) => return Err(broken),
+        }))
     }
 
     /// Calls `read` in a transaction, with the last entry that it sees, and whether the disk is too short for a long read.
+    /// `None` if the migrations have not ended by `patience`.
     fn read(
         &mut self,
         declaration: &Declaration,
         patience: Instant,
         is_sql: bool,
         read: impl FnOnce(&Sql, u64, bool) -> rusqlite::Result<Ran>,
-    ) -> rusqlite::Result<Ran> {
+    ) -> rusqlite::Result<Option<Ran>> {
         let Database { schemas, new_schema, .. } = &*self.database;
         let mut sql = self.database.connect(self.sql.take())?;
         if self.database.reverses_rows.load(Ordering::Relaxed) {
@@ -169,14 +169,11 @@ impl Reader {
             // A node that shows the past gets no further entry, so it would wait in vain.
             let never_migrates = !is_migrated && std::env::var_os(SCRATCH_VARIABLE).is_some();
             if is_migrated || never_migrates && is_sql {
-                break read(&sql, index.cast_unsigned(), reading.lacks_room)?;
+                break Some(read(&sql, index.cast_unsigned(), reading.lacks_room)?);
             } else if never_migrates {
-                break Ran::Ended(End::Failed(BEFORE_MIGRATIONS.to_owned()));
+                break Some(Ran::Ended(End::Failed(BEFORE_MIGRATIONS.to_owned())));
             } else if Instant::now() >= patience {
-                break Ran::Ended(End::Refused(Refusal::new(
-                    UNAVAILABLE,
-                    "the migrations have not ended yet",
-                )));
+                break None;
             }
             sql.roll_back()?;
             let left = patience.saturating_duration_since(Instant::now());

@@ -4,7 +4,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::Builder;
 use std::time::{Duration, Instant};
 
-use protocol::{internal::functions::Kind, wall_clock_ms};
+use protocol::{tables::functions::Kind, wall_clock_ms};
 
 use super::Database;
 use crate::os::mutex::locked;

@@ -8,9 +8,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use protocol::internal::queues::{MAX_AT_ONCE, Pace};
 use protocol::machine::failure::one_line;
-use protocol::machine::tables::{Refusal, UNKNOWN_NAME, is_name};
+use protocol::tables::queues::{MAX_AT_ONCE, Pace};
+use protocol::tables::{Refusal, UNKNOWN_NAME, is_name};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

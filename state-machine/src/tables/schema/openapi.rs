@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::machine::tables::MAX_KEY_BYTES;
+use protocol::tables::MAX_KEY_BYTES;
 use serde_json::{Map, Value, json};
 
 use super::declaration::{Declaration, Signature};

@@ -5,8 +5,8 @@
 use std::io::BufRead;
 
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
-use protocol::internal::edits::Part;
 use protocol::internal::without_guard;
+use protocol::tables::edits::Part;
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 

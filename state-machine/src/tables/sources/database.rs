@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use protocol::internal::edits::Part;
+use protocol::tables::edits::Part;
 use rusqlite::limits::Limit;
 use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension};
 

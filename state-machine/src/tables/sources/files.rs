@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use protocol::internal::edits::{Part, Plan, Step};
+use protocol::tables::edits::{Part, Plan, Step};
 use rusqlite::Connection;
 
 use super::choices::{Choices, find_table};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol::internal::edits::Part;
+use protocol::tables::edits::Part;
 use rusqlite::Connection;
 use rusqlite::types::{Value, ValueRef};
 use serde_json::value::RawValue;

@@ -28,7 +28,7 @@ mod times;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
-use protocol::internal::edits::{Edit, SLICE_BYTES, Step};
+use protocol::tables::edits::{Edit, SLICE_BYTES, Step};
 use rusqlite::types::ValueRef;
 
 pub use self::choices::Choices;

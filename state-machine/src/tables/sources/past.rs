@@ -21,7 +21,7 @@ mod reused_ids;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::Path;
 
-use protocol::internal::edits::{Merge, Part, Plan, Step, Taken, Tally};
+use protocol::tables::edits::{Merge, Part, Plan, Step, Taken, Tally};
 use rusqlite::params_from_iter;
 use rusqlite::types::Value;
 

@@ -14,7 +14,7 @@ mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::internal::edits::Part;
+use protocol::tables::edits::Part;
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 

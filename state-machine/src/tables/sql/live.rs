@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::internal::live::{WORKFLOWS, Written};
+use protocol::tables::live::{WORKFLOWS, Written};
 use tokio::sync::watch;
 
 use super::Sql;

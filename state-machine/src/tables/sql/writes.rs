@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use prost::{Message, Oneof};
-use protocol::internal::edits::Edit;
 use protocol::level::Level;
+use protocol::tables::edits::Edit;
 use rusqlite::types::{Value, ValueRef};
 use serde::Deserialize;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! Tables that have run without the edition wait for a version that names it.
 
-use protocol::internal::edits::Edit;
 use protocol::machine::entries::EntryKind;
+use protocol::tables::edits::Edit;
 
 use super::*;
 use crate::tables::schema::editions::{self, Claim};

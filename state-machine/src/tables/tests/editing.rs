@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
-use protocol::internal::edits::{Edit, Step};
 use protocol::internal::{LAST_PAGE, MORE_PAGES};
+use protocol::tables::edits::{Edit, Step};
 
 use super::running_once::copy;
 use super::*;

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use clap::Parser;
-use protocol::internal::edits::{Edit, Step};
+use protocol::tables::edits::{Edit, Step};
 
 use super::editing::Pair;
 use super::*;

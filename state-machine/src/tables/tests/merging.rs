@@ -4,7 +4,7 @@ mod migrated;
 
 use std::path::Path;
 
-use protocol::internal::edits::{Merge, Taken, Tally};
+use protocol::tables::edits::{Merge, Taken, Tally};
 
 use super::editing::Pair;
 use super::*;

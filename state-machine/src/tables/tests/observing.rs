@@ -1,12 +1,12 @@
 //! What live queries and the numbers of functions learn from the tables.
 
 use prost::Message;
-use protocol::internal::functions::{Function, Functions, Kind};
-use protocol::internal::live::{Reading, WATCHED, WORKFLOWS};
+use protocol::tables::functions::{Function, Functions, Kind};
+use protocol::tables::live::{Reading, WATCHED, WORKFLOWS};
 
 use super::running_once::{commit, commit_on_all, copy, run};
 use super::*;
-use crate::machine::runs_once::Observed;
+use crate::machine::tables::Observed;
 
 const SHOP: &str = "
     CREATE TABLE Items (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT);

@@ -1,11 +1,11 @@
 //! Tables that stand at an entry of an old log can be read, and go on at the present level.
 
 use prost::Message;
-use protocol::internal::edits::Edit;
-use protocol::internal::orders;
-use protocol::internal::proof::Proof;
-use protocol::machine::inspection::WorkKind;
 use protocol::machine::versions::Version;
+use protocol::tables::edits::Edit;
+use protocol::tables::execution;
+use protocol::tables::inspection::WorkKind;
+use protocol::tables::proof::Proof;
 use rusqlite::params;
 use xxhash_rust::xxh3::Xxh3;
 

@@ -308,7 +308,7 @@ fn batch_of_a_trial_undoes_the_run_before_it() {
 fn recorded_writes_give_their_rows() {
     let recorded: String =
         include_str!("recorded_writes.txt").lines().filter(|it| !it.starts_with('#')).collect();
-    let run = protocol::internal::orders::Run::new(
+    let run = protocol::tables::execution::Run::new(
         1,
         CommandResult::Skipped,
         protocol::hex::from_hex(&recorded).unwrap(),

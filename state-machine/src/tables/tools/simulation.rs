@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use super::migrated::{Kept, SLOW_START};
 use super::{export, test_connection};
+use crate::machine::tables::TablesQuery;
 use crate::machine::{CommandResult, Effect, Entry, Event, MachineError, Position};
 use crate::tables::entries::{Tables, Terms};
 use crate::tables::reads::Reader;
@@ -175,9 +176,8 @@ impl Simulation<'_> {
                 let mut reader = Reader::new(Arc::clone(self.tables.database()), 0);
                 reader.limit = LIMIT;
                 let program = (self.rules, &*self.tables.declaration);
-                reader
-                    .answer(program, query.as_bytes(), self.time_ms, Instant::now())
-                    .map_err(failed)
+                let query = TablesQuery::new(query, self.time_ms);
+                reader.answer(program, &query, Instant::now()).map_err(failed)?.map_err(failed)
             }
             Order::Advance(ms) => self.advance(self.time_ms.saturating_add(ms)),
             Order::Finish(event) => self.finish(*event),

@@ -1,12 +1,12 @@
-//! The [edits](protocol::internal::edits) of an operator.
+//! The [edits](protocol::tables::edits) of an operator.
 //!
 //! A script is a run like any other, and its statements are its writes. So are those for a workflow or a timer. The node runs the other edits itself, without a time
 //! limit. Such an edit is its own write, because it depends only on the tables.
 
 use std::time::Instant;
 
-use protocol::internal::edits::{Edit, Step};
-use protocol::machine::tables::Refusal;
+use protocol::tables::Refusal;
+use protocol::tables::edits::{Edit, Step};
 use serde::Deserialize;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! The newest effects that have failed at their last try. They are rows, so that no restart hides a charge that was never made.
 
-use protocol::internal::functions::GivenUp;
 use protocol::machine::failure::one_line;
+use protocol::tables::functions::GivenUp;
 use rusqlite::{Result, Row, params};
 
 use super::{key, number_at};

@@ -6,8 +6,8 @@
 //! A purge replaces a key and its arguments by hashes, and drops the result. The command then still runs once.
 
 use protocol::hex::to_hex;
-use protocol::internal::NOT_APPLIED;
-use protocol::machine::tables::{Invocation, Refusal};
+use protocol::tables::rejection::FAILED_TAG;
+use protocol::tables::{Invocation, Refusal};
 use ring::digest::{SHA256, digest};
 use rusqlite::{OptionalExtension, Result, ToSql, params};
 use serde_json::{Value, json};
@@ -109,7 +109,7 @@ pub(crate) fn store(
 pub(crate) fn forget_timeouts(sql: &Sql, time_ms: u64) -> Result<()> {
     let delete = "DELETE FROM outrigger_keys WHERE end_ms BETWEEN ?1 AND ?1 + ?2 AND is_refused AND instr(result, ?3) = 1";
     let values =
-        params![time_ms.cast_signed(), TIMEOUT_LIFE_MS.cast_signed(), NOT_APPLIED.as_bytes()];
+        params![time_ms.cast_signed(), TIMEOUT_LIFE_MS.cast_signed(), FAILED_TAG.as_bytes()];
     sql.change(delete, values).map(drop)
 }
 

@@ -29,11 +29,11 @@ mod same_json;
 mod stopwatch;
 pub(super) mod workflows;
 
-use protocol::internal::queues::MAX_AT_ONCE;
 use protocol::internal::shortened;
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
-use protocol::machine::inspection::WorkKind;
 use protocol::machine::timers::{Listing, Selection, Timer, Work};
+use protocol::tables::inspection::WorkKind;
+use protocol::tables::queues::MAX_AT_ONCE;
 use rusqlite::types::FromSql;
 use rusqlite::{OptionalExtension, Result, Row, params};
 use serde_json::json;

@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use protocol::internal::functions::{
+use protocol::machine::failure::one_line;
+use protocol::tables::functions::{
     BOUNDS_US, Counts, Failure, Function, Functions, GivenUp, Kind, LongWorkflow, Minute, Queue,
     SlowCall, add_failure,
 };
-use protocol::machine::failure::one_line;
-use protocol::machine::tables::is_name;
+use protocol::tables::is_name;
 use protocol::wall_clock_ms;
 
 use crate::machine::Position;

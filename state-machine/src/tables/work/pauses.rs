@@ -1,4 +1,4 @@
-//! Work that is due while its function is [paused](protocol::internal::brakes). It is *held*: its row has no time, so it asks for no entry.
+//! Work that is due while its function is [paused](protocol::tables::brakes). It is *held*: its row has no time, so it asks for no entry.
 //!
 //! The tables do not store the pauses, because each batch names them. Effects need no hold, because `raft` starts them.
 

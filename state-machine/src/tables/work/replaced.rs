@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use protocol::internal::functions::{Duty, Leak, Replacements};
+use protocol::tables::functions::{Duty, Leak, Replacements};
 
 use crate::os::mutex::locked;
 

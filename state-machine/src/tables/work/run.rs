@@ -4,11 +4,11 @@ use std::cell::OnceCell;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use protocol::internal::{functions, live};
 use protocol::level::Level;
 use protocol::machine::MAX_RESULT_BYTES;
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
-use protocol::machine::tables::{self, Refusal};
+use protocol::tables::{self, Refusal};
+use protocol::tables::{functions, live};
 use rusqlite::types::ValueRef;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use protocol::internal::functions::{SlowCall, SlowStatement};
+use protocol::tables::functions::{SlowCall, SlowStatement};
 use rusqlite::params_from_iter;
 use rusqlite::types::Value;
 use serde_json::value::RawValue;

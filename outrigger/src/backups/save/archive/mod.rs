@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, bail};
 use protocol::client::archive::{ArchiveNote, Point};
 use protocol::client::schedules::safe_name;
-use protocol::compat::Capabilities;
+use protocol::machine::Capabilities;
 use protocol::machine::versions::Version;
 use protocol::wall_clock_ms;
 use raft::archive::{Catalogue, Link, Origin};

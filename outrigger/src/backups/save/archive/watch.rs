@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, ensure};
 use bucket::Bucket;
 use protocol::client::operator::Request;
-use protocol::internal::lineage::Lineage;
+use protocol::tables::lineage::Lineage;
 
 use super::retention::{self, CLAIM};
 use super::{Archiver, NEIGHBOUR_INTERVAL, NOTE_INTERVAL};

@@ -127,7 +127,7 @@ async fn long_document_is_refused_if_backlog_is_full() {
     let listed = ask("GET /v1/kv", 200).await.json();
     assert_eq!(listed["pairs"][0]["value_hex"], "ff".repeat(value.len()));
     assert_eq!(ask("POST /v1/kv", 412).await.json()["present_hex"], "ff".repeat(value.len()));
-    served.metrics.backlog_bytes.fetch_add(1 << 30, Ordering::Relaxed);
+    served.reports.backlog_bytes.fetch_add(1 << 30, Ordering::Relaxed);
     for line in ["GET /v1/kv", "POST /v1/kv"] {
         assert_eq!(ask(line, 503).await.problem(), "503 busy refused", "{line}");
     }

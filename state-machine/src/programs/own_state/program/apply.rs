@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use protocol::machine::calls::Trace;
+use protocol::machine::Trace;
 
 use super::Program;
 use crate::machine::{CommandResult, Entry, EntryKind, LogId, MAX_TRACES, MachineError, is_work};

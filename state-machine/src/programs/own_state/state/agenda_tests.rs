@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use protocol::machine::Apply;
 use protocol::machine::agenda::{MAX_EFFECT_BYTES, MAX_WAITING_EFFECTS, Review};
-use protocol::machine::entries::EntryBlobBuilder;
+use protocol::machine::entries::EntryBatchBuilder;
 
 use super::agenda::TIMERS_PER_ENTRY;
 use super::*;
@@ -195,7 +195,7 @@ fn host_lists_effects_and_does_not_repeat_one_that_has_succeeded() {
 /// Applies a marked log as raft does: after a failure, from its start. Counts the rebuilds.
 fn replayed(log: &[Entry]) -> (Host<InMemory<Steps>, ()>, usize) {
     let (mut host, mut entries) =
-        (attached(InMemory::new(Steps::default())), EntryBlobBuilder::new());
+        (attached(InMemory::new(Steps::default())), EntryBatchBuilder::new());
     entries.mark_keeping();
     for entry in log {
         entries.push(&entry.header, &entry.command);

@@ -83,6 +83,11 @@ impl<L: Launcher> Instance<L> {
         self.failures.separates(first, second)
     }
 
+    /// Returns whether the program has named a command as the cause of its last failure.
+    pub(crate) fn blames_command(&self) -> bool {
+        self.failures.blames_command
+    }
+
     /// Returns the entry that breaks the program each time.
     pub(crate) fn poison(&self) -> Option<u64> {
         self.failures.poison()

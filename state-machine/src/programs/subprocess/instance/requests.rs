@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU32;
 use std::sync::mpsc::Receiver;
 
 use protocol::machine::failure::one_line;
-use protocol::machine::inspection::WorkKind;
+use protocol::tables::inspection::WorkKind;
 use serde::Serialize;
 use serde_json::value::RawValue;
 

@@ -1,8 +1,8 @@
 //! What an operator does to one workflow or timer.
 
-use protocol::internal::edits::Action;
 use protocol::machine::failure::one_line;
-use protocol::machine::tables::Refusal;
+use protocol::tables::Refusal;
+use protocol::tables::edits::Action;
 use serde_json::json;
 use serde_json::value::RawValue;
 

@@ -1,7 +1,7 @@
 //! What an operator does to the work of a version. The command selects it, and the edits name it by its ids.
 
-use protocol::internal::edits::{Bulk, Handled, MAX_SELECTED};
 use protocol::machine::failure::one_line;
+use protocol::tables::edits::{Bulk, Handled, MAX_SELECTED};
 use rusqlite::{OptionalExtension, Result, Row, params};
 use serde_json::json;
 

@@ -8,8 +8,8 @@
 
 use std::time::Duration;
 
-use protocol::internal::functions;
-use protocol::machine::tables::Refusal;
+use protocol::tables::Refusal;
+use protocol::tables::functions;
 use serde_json::value::RawValue;
 
 use super::{Manner, Plans, Step};

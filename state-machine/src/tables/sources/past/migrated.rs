@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::internal::edits::Taken;
+use protocol::tables::edits::Taken;
 
 use super::invented::{self, Random};
 use super::later::{self, Later};

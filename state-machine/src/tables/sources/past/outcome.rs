@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol::internal::edits::Tally;
+use protocol::tables::edits::Tally;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Result, Row};
 

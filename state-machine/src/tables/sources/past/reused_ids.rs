@@ -3,7 +3,7 @@
 //!
 //! SQLite gives out only ids above the highest one. So each row is in doubt that has changed, down to the first that is as it was.
 
-use protocol::internal::edits::Taken;
+use protocol::tables::edits::Taken;
 use rusqlite::{Connection, OptionalExtension, Result, Row};
 
 use crate::tables::import::merging::{Fate, Staged, cells};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use protocol::internal::edits::Edit;
+use protocol::tables::edits::Edit;
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! Finds the workflows whose journals near the limit of steps, while a new version can still save them.
 
-use protocol::internal::functions::{LongWorkflow, MAX_STEPS};
+use protocol::tables::functions::{LongWorkflow, MAX_STEPS};
 use rusqlite::{Result, Row, params};
 
 use crate::tables::sql::Sql;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use protocol::internal::functions::MAX_STEPS;
-use protocol::machine::tables::{Refusal, is_name};
+use protocol::tables::functions::MAX_STEPS;
+use protocol::tables::{Refusal, is_name};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};

@@ -1,12 +1,8 @@
-//! Whether a version of a program with tables could begin the work that waits. Only the copy of a
-//! trial answers [`QUERY`].
+//! Whether a version of a program with tables could begin the work that waits.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-
-/// The answer is an [`Inspection`] in JSON, or `null` if the program cannot be asked.
-pub const QUERY: &str = "outrigger.inspect";
 
 /// What the program has said about all work that waits or has failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

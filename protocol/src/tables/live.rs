@@ -1,21 +1,18 @@
 //! What tables tell `raft` for live queries: what a query has read, and which tables were written since.
-//!
-//! Both are protobuf, because `raft` and `state-machine` can be of different releases.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
+use serde::{Deserialize, Serialize};
 
-/// Stands before a query whose answer shall be a [`Reading`]. A query that fails is refused as without it.
-pub const WATCHED: &str = "outrigger.watched ";
 /// The tables of `db.workflow` count as this one.
 pub const WORKFLOWS: &str = "outrigger_workflows";
-/// After this time without a write, the tables answer [`Call::AwaitWrites`](crate::machine::calls::Call::AwaitWrites) anyway.
+/// After this time without a write, the tables answer [`await_writes`](crate::machine::StateMachineService::await_writes) anyway.
 pub const AWAIT_LIMIT: Duration = Duration::from_secs(2);
 
-/// One run of a watched query.
+/// One run of a watched query. It passes the pipeline as the bytes of a result. A query that fails is refused as if it were not watched.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Reading {
     /// The last entry that the query has seen.
@@ -39,16 +36,13 @@ pub struct Reading {
 }
 
 /// The writes that one copy has committed.
-#[derive(Clone, PartialEq, Eq, Message)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Written {
     /// Changes whenever another field does.
-    #[prost(uint64, tag = 1)]
     pub count: u64,
     /// Changes whenever any answer can have changed: at a start, a restore, a migration, an edit or a new version.
-    #[prost(uint64, tag = 2)]
     pub generation: u64,
     /// For each table in lower case, the last entry of the newest transaction of this generation that wrote to it.
-    #[prost(btree_map = "string, uint64", tag = 3)]
     pub tables: BTreeMap<String, u64>,
 }
 

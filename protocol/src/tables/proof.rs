@@ -4,10 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// Only the copy of a trial answers it. The JSON of an earlier [`Proof`] follows after a space, and the answer goes on
-/// from there, so that no answer takes long.
-pub const QUERY: &str = "outrigger.prove";
-
 /// What the replays have shown so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -1,19 +1,18 @@
 //! Counters of this process, updated a few times per request or batch, and never per entry. The
 //! pipeline stages report other values themselves.
 //!
-//! A channel, a queue or other state that tasks share is no metric, and belongs in `reports`. Only the
-//! public fields are exceptions.
+//! A channel, a queue or other state that tasks share is no metric, and belongs in `reports`.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use protocol::client::{Answer, Outcome, QueryError, SubmitError, Submitted};
-use tokio::sync::watch;
+use protocol::tables::rejection::Rejection;
 
-use crate::consensus::{BatchNo, Index};
+use crate::consensus::BatchNo;
 use crate::wal::SyncCost;
 
 /// Upper bounds of the latency buckets, in seconds.
@@ -24,29 +23,6 @@ const LATENCIES: [f64; 16] = [
 /// Upper bounds of the buckets for entries per batch.
 const BATCHES: [f64; 12] =
     [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1_024.0, 4_096.0];
-
-/// What the checks of results have found.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ResultNews {
-    /// Why the copy of this node is stopped, for operators.
-    pub difference: Option<Arc<str>>,
-    /// For operators.
-    pub warning: Option<String>,
-    /// Whether the state must not be used after a restart of `raft`.
-    pub is_doubtful: bool,
-    /// An applied entry that has made the earlier marks void, if no snapshot contains it.
-    pub all_void_at: Option<Index>,
-    /// An applied entry that has named other surroundings, if a replay would begin before it.
-    pub moved_at: Option<Index>,
-}
-
-impl ResultNews {
-    /// Whether a replay would pass entries that cannot be checked any more.
-    pub fn wants_snapshot(&self) -> bool {
-        self.difference.is_none() && self.all_void_at.or(self.moved_at).is_some()
-    }
-}
 
 /// Counts callers or connections. Each has a [`Ticket`] until it ends.
 #[derive(Debug, Default)]
@@ -100,10 +76,6 @@ pub struct Metrics {
     started: Instant,
     /// How often this node learned of a new leader.
     pub leader_changes: Counter,
-    /// Term of the last of these leaders; before the first, that of the log.
-    pub leader_term: AtomicU64,
-    /// Highest index of a command that this node has acknowledged.
-    pub acknowledged_index: AtomicU64,
     /// How often this node became a candidate.
     pub elections: Counter,
     /// Messages from peers that broke the protocol.
@@ -124,12 +96,6 @@ pub struct Metrics {
     pub log_bytes: AtomicU64,
     /// Open connections to peers.
     pub peers_connected: Tickets,
-    /// Open HTTP connections.
-    pub http_connections: Tickets,
-    /// Commands and reads that wait at this node, forwarded or not.
-    pub requests_waiting: Tickets,
-    /// Memory for large queries of clients and for answers to them, in bytes.
-    pub backlog_bytes: Arc<AtomicUsize>,
     /// HTTP connections refused because of the limit.
     pub http_turned_away: Counter,
     /// Bytes of log records after the newest snapshot.
@@ -138,10 +104,6 @@ pub struct Metrics {
     pub snapshots_taken: Counter,
     /// Snapshots that failed.
     pub snapshots_failed: Counter,
-    /// Why the last snapshot failed. `None` if it succeeded.
-    pub snapshot_failure: watch::Sender<Option<String>>,
-    /// How long the present snapshot has been running; 0 without one.
-    pub snapshot_running_s: AtomicU64,
     /// Snapshots of the leader that replaced the log.
     pub snapshots_installed: Counter,
     /// Bytes of snapshots sent to peers.
@@ -166,8 +128,6 @@ impl Default for Metrics {
         Self {
             started: Instant::now(),
             leader_changes: Counter::default(),
-            leader_term: AtomicU64::new(0),
-            acknowledged_index: AtomicU64::new(0),
             elections: Counter::default(),
             dropped_messages: Counter::default(),
             submits: Submits::default(),
@@ -178,15 +138,10 @@ impl Default for Metrics {
             sync_entries: Histogram::new(BATCHES),
             log_bytes: AtomicU64::new(0),
             peers_connected: Tickets::default(),
-            http_connections: Tickets::default(),
-            requests_waiting: Tickets::default(),
-            backlog_bytes: Arc::default(),
             http_turned_away: Counter::default(),
             log_grown_bytes: AtomicU64::new(0),
             snapshots_taken: Counter::default(),
             snapshots_failed: Counter::default(),
-            snapshot_failure: watch::Sender::new(None),
-            snapshot_running_s: AtomicU64::new(0),
             snapshots_installed: Counter::default(),
             snapshot_bytes_sent: Counter::default(),
             snapshot_bytes_received: Counter::default(),
@@ -205,20 +160,19 @@ impl Metrics {
     pub(crate) fn note_submit(&self, took: Duration, end: &Result<Submitted, SubmitError>) {
         self.submit_seconds.observe(took.as_secs_f64());
         if let Ok(Submitted { outcome: Outcome::Refused(reason), .. }) = end
-            && reason.starts_with(protocol::internal::NOT_APPLIED.as_bytes())
+            && let Some(Rejection::Failed(_)) = Rejection::decode(reason)
         {
             self.commands_failed.inc();
         }
         let counter = match end {
-            Ok(Submitted { outcome: Outcome::Done(_) | Outcome::AlreadyApplied, index }) => {
-                self.acknowledged_index.fetch_max(*index, Ordering::Relaxed);
+            Ok(Submitted { outcome: Outcome::Done(_) | Outcome::AlreadyApplied, .. }) => {
                 &self.submits.applied
             }
             Err(error) if error.is_no_room() => &self.submits.refused,
             Ok(Submitted { outcome: Outcome::Refused(_), .. })
-            | Err(SubmitError::Refused { .. } | SubmitError::Denied(_)) => {
-                &self.submits.refused_by_machine
-            }
+            | Err(
+                SubmitError::Refused { .. } | SubmitError::Declined { .. } | SubmitError::Denied(_),
+            ) => &self.submits.refused_by_machine,
             Err(SubmitError::CommittedNotApplied { .. }) => &self.submits.committed,
             Err(SubmitError::Unknown { .. }) => &self.submits.unknown,
             Err(

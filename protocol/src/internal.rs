@@ -1,16 +1,5 @@
 //! What only Outrigger's own crates need. Any release can change it.
 
-pub mod brakes;
-pub mod deeds;
-pub mod edits;
-pub mod functions;
-pub mod later_effects;
-pub mod lineage;
-pub mod live;
-pub mod orders;
-pub mod proof;
-pub mod queues;
-
 pub use crate::large_file::shrinking::empty_in_steps;
 
 /// The calls that only Linux has.
@@ -32,15 +21,6 @@ pub struct ShownOverview {
     #[serde(default)]
     pub hides_data: bool,
 }
-
-/// Only the tables of a trial answer it: `true` if its version needs no change of the tables of its node.
-pub const FITS_QUERY: &str = "outrigger.fits";
-
-/// Begins the answer to a command that has failed, or was skipped. A program's own refusal is JSON.
-pub const NOT_APPLIED: &str = "not applied: ";
-
-/// Stands in the status of a program that does not start, while its tables are kept up to date.
-pub const TABLES_GO_ON: &str = ". Its tables go on without it";
 
 /// All processes of a scratch node have this variable. Such a node only looks at a backup, and founds no cluster.
 pub const SCRATCH_VARIABLE: &str = "STARTED_AS_OUTRIGGER_SCRATCH";

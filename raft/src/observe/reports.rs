@@ -1,9 +1,9 @@
 //! What the tasks and the handlers of a node tell each other, apart from the events of the pipeline.
 //!
-//! Unlike a [metric](crate::counters), a report can decide what the node does: whether a command
+//! Unlike a [metric](crate::observe::counters), a report can decide what the node does: whether a command
 //! waits, which copy answers a read, or whether the node has room for writes.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -13,10 +13,11 @@ use protocol::client::schedules::Schedules;
 use protocol::wire::Endpoint;
 use tokio::sync::{Notify, watch};
 
-use crate::activity::Activity;
-use crate::counters::{Metrics, ResultNews};
-use crate::decisions::Decisions;
+use crate::consensus::Index;
 use crate::intake::Intake;
+use crate::observe::activity::Activity;
+use crate::observe::counters::{Metrics, Tickets};
+use crate::observe::decisions::Decisions;
 use crate::wal::Errands;
 
 /// What this node has last seen of its disk and its quota.
@@ -34,13 +35,49 @@ pub(crate) struct HistoryReport {
     pub(crate) warning: Option<String>,
 }
 
+/// What the checks of results have found.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ResultNews {
+    /// Why the copy of this node is stopped, for operators.
+    pub difference: Option<Arc<str>>,
+    /// For operators.
+    pub warning: Option<String>,
+    /// Whether the state must not be used after a restart of `raft`.
+    pub is_doubtful: bool,
+    /// An applied entry that has made the earlier marks void, if no snapshot contains it.
+    pub all_void_at: Option<Index>,
+    /// An applied entry that has named other surroundings, if a replay would begin before it.
+    pub moved_at: Option<Index>,
+}
+
+impl ResultNews {
+    /// Whether a replay would pass entries that cannot be checked any more.
+    pub fn wants_snapshot(&self) -> bool {
+        self.difference.is_none() && self.all_void_at.or(self.moved_at).is_some()
+    }
+}
+
 /// The reports of one node.
 #[derive(Debug, Default)]
-pub(crate) struct Reports {
+pub struct Reports {
     /// The metrics of the same node.
     pub(crate) metrics: Arc<Metrics>,
     /// Where the commands of all ports wait for a place.
     pub(crate) intake: Arc<Intake>,
+    /// Term of the last leader that this node has learned of; before the first, that of the log.
+    pub(crate) leader_term: AtomicU64,
+    /// Highest index of a command that this node has acknowledged.
+    pub(crate) acknowledged_index: AtomicU64,
+    /// Open HTTP connections.
+    pub(crate) http_connections: Tickets,
+    /// Commands and reads that wait at this node, forwarded or not.
+    pub(crate) requests_waiting: Tickets,
+    /// Memory for large queries of clients and for answers to them, in bytes.
+    pub(crate) backlog_bytes: Arc<AtomicUsize>,
+    /// Why the last snapshot failed. `None` if it succeeded.
+    pub(crate) snapshot_failure: watch::Sender<Option<String>>,
+    /// How long the present snapshot has been running; 0 without one.
+    pub(crate) snapshot_running_s: AtomicU64,
     /// Highest revision that a client of the etcd port was told.
     pub(crate) told_revision: AtomicU64,
     pub(crate) activity: Activity,
@@ -81,7 +118,7 @@ impl Reports {
     pub(crate) fn decide(&self, what: What) {
         self.metrics.leader_losses.inc_by(matches!(what, What::LeaderLost { .. }).into());
         self.metrics.machine_failures.inc_by(matches!(what, What::MachineFails { .. }).into());
-        self.decisions.note(self.metrics.leader_term.load(Ordering::Relaxed), what);
+        self.decisions.note(self.leader_term.load(Ordering::Relaxed), what);
     }
 
     /// Returns the last known size of the store, and lets it be counted again.

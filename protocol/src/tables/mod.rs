@@ -8,14 +8,36 @@
 //! ```
 //!
 //! The log contains these texts, so what is accepted must never change without a level.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`execution`] | the leader runs an entry, and every copy repeats its writes |
+//! | [`rejection`] | the kinds of results that have changed nothing |
+//! | [`edits`], [`brakes`], [`lineage`] | the entries of operators: changes of rows, pauses and rollbacks, and the fence |
+//! | [`queues`], [`later_effects`] | effects that wait, and those that a restore has lost |
+//! | [`live`], [`functions`] | what watchers and monitors learn |
+//! | [`deeds`], [`inspection`], [`proof`] | what a dry run finds out about a new version |
+
+pub mod brakes;
+pub mod deeds;
+pub mod edits;
+pub mod execution;
+pub mod functions;
+pub mod inspection;
+pub mod later_effects;
+pub mod lineage;
+pub mod live;
+pub mod proof;
+pub mod queues;
+pub mod rejection;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
-use super::CommandResult;
-use super::failure::one_line;
+use crate::machine::CommandResult;
+use crate::machine::failure::one_line;
 
 /// The query that reads with SQL. Its arguments are `sql` and `values`.
 pub const SQL_QUERY: &str = "outrigger.sql";
@@ -25,8 +47,6 @@ pub const OPENAPI_QUERY: &str = "outrigger.openapi";
 pub const SIZE_QUERY: &str = "outrigger.size";
 /// The kind of refusal for a name that the program does not have.
 pub const UNKNOWN_NAME: &str = "UnknownName";
-/// The kind of refusal for a query that has met a trouble of its node. No program can give this name.
-pub const UNAVAILABLE: &str = "outrigger.Unavailable";
 /// Longest idempotency key, in bytes.
 pub const MAX_KEY_BYTES: usize = 255;
 const MAX_NAME_BYTES: usize = 100;

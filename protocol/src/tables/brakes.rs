@@ -10,10 +10,6 @@ use serde::{Deserialize, Serialize};
 use crate::client::backups::age_text;
 use crate::machine::versions::Version;
 
-/// Begins the answer to a command whose function is paused.
-pub const PAUSED: &str = "paused: ";
-/// Only the copy of a trial answers it: a list in JSON with what the tables of its node have had, and its own version lacks.
-pub const LACKING_QUERY: &str = "outrigger.lacking";
 /// Most functions that are paused at a time.
 pub const MAX_PAUSED: usize = 1000;
 /// A node keeps so many copies of versions.

@@ -7,13 +7,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::client::SubmitError;
 use crate::client::log::utc;
+use crate::client::{DeclineCode, SubmitError};
+use crate::compat::REPLACED;
 use crate::machine::failure::one_line;
 use crate::machine::versions::Version;
 
-/// Begins the answer to a write behind the fence.
-const REPLACED: &str = "replaced: ";
 /// So many commits, and so many overruled notes, are remembered.
 const MAX_KEPT: usize = 64;
 const MAX_TEXT_BYTES: usize = 200;
@@ -126,13 +125,8 @@ impl Succession {
 
     /// Returns the answer to a write.
     pub fn refusal(&self) -> SubmitError {
-        SubmitError::Refused { reason: self.reason() }
+        SubmitError::Declined { code: DeclineCode::Replaced, reason: self.reason() }
     }
-}
-
-/// Whether this is a [refusal](Succession::refusal) by the fence.
-pub fn is_replaced(error: &SubmitError) -> bool {
-    matches!(error, SubmitError::Refused { reason } if reason.starts_with(REPLACED))
 }
 
 impl fmt::Display for Commit {
