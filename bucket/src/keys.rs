@@ -3,10 +3,10 @@
 //! A line is `outrigger-archive-key-ID-KEY`, in hexadecimal. The id follows from the key, so it also finds a typo. The line `none`
 //! stands for files that are not encrypted.
 
-use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use protocol::hex::to_hex;
 use ring::digest::{SHA256, digest};
 use ring::rand::{SystemRandom, generate};
 
@@ -39,13 +39,6 @@ impl Secrets {
     }
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, it| {
-        let _ = write!(text, "{it:02x}");
-        text
-    })
-}
-
 pub(crate) fn random() -> Result<[u8; 32], Error> {
     let bytes = generate(&SystemRandom::new())
         .map_err(|_none| std::io::Error::other("the system gives no random numbers"))?;
@@ -59,7 +52,7 @@ impl Key {
     }
 
     fn line(&self) -> String {
-        format!("{START}{}-{}", hex(&self.id()), hex(&self.0))
+        format!("{START}{}-{}", to_hex(&self.id()), to_hex(&self.0))
     }
 
     fn parse(line: &str) -> Option<Self> {

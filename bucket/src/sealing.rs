@@ -16,11 +16,12 @@ use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
 
+use protocol::hex::to_hex;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Salt};
 
 use crate::error::Error;
-use crate::keys::{Key, Keys, hex, random};
+use crate::keys::{Key, Keys, random};
 
 const MAGIC: &[u8; 8] = b"OUTRSEAL";
 const FORMAT: u8 = 1;
@@ -141,8 +142,12 @@ pub fn unseal(
     (head[8] == FORMAT).then_some(()).ok_or(Error::Newer)?;
     (&mut stored).take(u16::from_be_bytes([high, low]).into()).read_to_end(&mut head)?;
     let key = keys()?.0.into_iter().flatten().find(|it| it.id() == head[9..17]);
-    let mut chunks =
-        Chunks::new(stored, &key.ok_or_else(|| Error::OtherKey(hex(&head[9..17])))?, &head, false);
+    let mut chunks = Chunks::new(
+        stored,
+        &key.ok_or_else(|| Error::OtherKey(to_hex(&head[9..17])))?,
+        &head,
+        false,
+    );
     // Only now is the name known to be true.
     chunks.next(0)?;
     if head[FIXED_BYTES..] != *name.as_bytes() {
@@ -199,7 +204,7 @@ mod tests {
     fn each_refusal_names_its_cause() {
         let why = |stored: &[u8], name, with| opened(stored, name, with).unwrap_err().to_string();
         assert_eq!(why(&sealed(b"x"), "b", &[1]), "it has the content of \"a\"");
-        assert!(why(&sealed(b"x"), "a", &[2]).contains(&hex(&Key([1; 32]).id())));
+        assert!(why(&sealed(b"x"), "a", &[2]).contains(&to_hex(&Key([1; 32]).id())));
         assert!(why(b"plain", "a", &[1]).starts_with("it is not encrypted"));
     }
 

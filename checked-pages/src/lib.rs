@@ -31,8 +31,9 @@ mod savepoints;
 mod vfs;
 mod wal;
 
-use std::fmt::Write;
 use std::path::Path;
+
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
 pub use self::page::{Damage, PAGE_BYTES, check_page};
 pub use self::pages::{BASE, Pages};
@@ -41,12 +42,13 @@ pub use self::vfs::vfs;
 /// What SQLite and this layer add to the name of a file, for the files beside it.
 pub const COMPANIONS: [&str; 3] = [wal::NOTE, wal::WAL, "-shm"];
 
+/// Returns the URI of a file for SQLite, to which a query can be added.
+pub fn uri(path: &Path) -> String {
+    format!("file:{}", percent_encode(path.as_os_str().as_encoded_bytes(), NON_ALPHANUMERIC))
+}
+
 /// Returns the URI under which an empty or missing file gets checksums. Only `VACUUM INTO` and the
 /// backup of a file with checksums can fill it.
 pub fn new_file(path: &Path) -> String {
-    let mut uri = "file:".to_owned();
-    for byte in path.as_os_str().as_encoded_bytes() {
-        _ = write!(uri, "%{byte:02x}");
-    }
-    format!("{uri}?vfs={}&reserve={}", vfs().to_string_lossy(), page::RESERVED_BYTES)
+    format!("{}?vfs={}&reserve={}", uri(path), vfs().to_string_lossy(), page::RESERVED_BYTES)
 }

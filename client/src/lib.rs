@@ -29,13 +29,12 @@
 //! | `renewal` | keeps idle sessions from expiring |
 //! | `retry` | attempts and pauses of a request; learns the addresses of other nodes |
 //! | `retry_rules` | whether a failed command may have been applied, and where to retry (no I/O) |
-//! | `endpoint_selector`, `backoff` | where and when to retry (no I/O) |
+//! | `endpoint_selector` | where to retry (no I/O) |
 //! | `connections`, `link` | shared connections; the batches on one of them |
 //! | `endpoints` | finds the list of nodes |
 //! | [`mod@bench`] | load generator |
 //! | [`command`] | the command `raft-client` |
 
-mod backoff;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod bench;
 mod changes;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use protocol::backoff::Backoff;
 use protocol::compat::Seat;
 use protocol::wire::Endpoint;
 use tarpc::client::RpcError;
@@ -20,7 +21,6 @@ use tokio::time::error::Elapsed;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tracing::{debug, warn};
 
-use crate::backoff::Backoff;
 use crate::connections::{Connection, Connections, Route};
 use crate::endpoint_selector::EndpointSelector;
 use crate::error::Refusal;
@@ -28,6 +28,10 @@ use crate::link::NodeClient;
 use crate::options::Options;
 use crate::retry_rules::{AttemptError, Certainty, FailedRequest, History, Next};
 use crate::session::lock;
+
+/// A failover takes only 50 to 100 ms. So the first pause is short, and with doubled steps one would soon be longer than that.
+const BACKOFF: Backoff =
+    Backoff::new(Duration::from_millis(8), Duration::from_millis(500)).growing_by(1.5);
 
 /// Maximum duration of an attempt, as a multiple of [`Options::hedging_delay`]. It limits the
 /// number of open attempts.
@@ -343,7 +347,7 @@ impl<'a> RetryLoop<'a> {
             tried: BTreeSet::new(),
             excluded: BTreeMap::new(),
             open: Vec::new(),
-            backoff: Backoff::default(),
+            backoff: BACKOFF,
         }
     }
 
@@ -379,7 +383,7 @@ impl<'a> RetryLoop<'a> {
         debug!(%endpoint, reason = failure.reason, "attempt failed");
         match failure.next {
             Next::Stop(refusal) => return Err(refusal),
-            Next::Pause => return Ok(self.backoff.pause(&mut rand::rng())),
+            Next::Pause => return Ok(self.backoff.next()),
             Next::Exclude(refusal) => {
                 warn!(%endpoint, reason = %refusal, "endpoint excluded");
                 self.retrier.selector().note_failure(endpoint);
@@ -398,7 +402,7 @@ impl<'a> RetryLoop<'a> {
             }
         }
         let found_another = self.untried().is_some();
-        Ok(if found_another { Duration::ZERO } else { self.backoff.pause(&mut rand::rng()) })
+        Ok(if found_another { Duration::ZERO } else { self.backoff.next() })
     }
 
     fn give_up(mut self, refusal: Option<Refusal>) -> FailedRequest {

@@ -373,10 +373,7 @@ fn announce(config: &Config, addresses: &Addresses) -> Result<(), DaemonError> {
 }
 
 fn write_ready_file(path: PathBuf, addresses: &Addresses) -> Result<(), DaemonError> {
-    let json = serde_json::to_vec(addresses).expect("addresses are plain data");
-    let mut temporary = path.clone().into_os_string();
-    temporary.push(".tmp");
-    let written =
-        std::fs::write(&temporary, json).and_then(|()| std::fs::rename(&temporary, &path));
+    let json = serde_json::to_string(addresses).expect("addresses are plain data");
+    let written = protocol::text_file::replace(&path, &json);
     written.map_err(|source| DaemonError::ReadyFile { path, source })
 }

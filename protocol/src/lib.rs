@@ -19,6 +19,7 @@
 //! | [`spelling`], [`hex`] | the right name for a misspelt one; bytes as hexadecimal digits |
 //! | [`text_file`] | reads the files that people write |
 //! | [`large_file`] | writes and deletes large files without stalling the disk |
+//! | [`backoff`] | pauses between retries |
 //! | [`shortage`] | no free file descriptor, memory or thread |
 //! | [`task`] | starts tasks, with less work for the compiler |
 //! | [`warning_throttle`] | repeated warnings, logged once a minute |
@@ -28,6 +29,8 @@
 //!
 //! `docs/own-state/rust.md` says which modules are meant for users.
 
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod backoff;
 pub mod client;
 #[doc(hidden)]
 pub mod compat;

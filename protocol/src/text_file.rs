@@ -8,6 +8,8 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
+use encoding_rs::{Encoding, UTF_8};
+
 const BOM: &[u8] = "\u{feff}".as_bytes();
 
 /// Reads a file of at most `max_bytes`. A line that begins with `#` can have any encoding.
@@ -38,7 +40,7 @@ pub fn read_bytes(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
 /// # Errors
 /// The error of the system. The old file stays.
 pub fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let new = path.with_extension("new");
+    let new = path.with_added_extension("new");
     fs::write(&new, text).and_then(|()| fs::rename(new, path))
 }
 
@@ -50,9 +52,13 @@ pub fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 fn normalize(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
-    let bytes = match bytes.as_slice() {
-        [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes)?,
-        [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes)?,
+    let bytes = match Encoding::for_bom(&bytes) {
+        Some((encoding, mark)) if encoding != UTF_8 => {
+            let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark..]);
+            text.ok_or_else(|| wrong_encoding("only a part of it is UTF-16"))?
+                .into_owned()
+                .into_bytes()
+        }
         _ => bytes,
     };
     let is_zero_from = |first| bytes.iter().skip(first).step_by(2).all(|byte| *byte == 0);
@@ -68,13 +74,6 @@ fn normalize(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
         line
     });
     Ok(lines.collect::<Vec<_>>().join(&b'\n'))
-}
-
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<Vec<u8>> {
-    let (pairs, rest) = bytes.as_chunks();
-    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    let text = text.ok().filter(|_| rest.is_empty());
-    text.map(String::into_bytes).ok_or_else(|| wrong_encoding("only a part of it is UTF-16"))
 }
 
 fn to_text(bytes: &[u8]) -> io::Result<String> {

@@ -49,7 +49,7 @@
 //! | `checks` | whether the copy of this node is right: results, checksums, the entry that breaks the program |
 //! | `control` | what watches the cluster and decides: level, upgrades, timers, quota and more |
 //! | [`observe`] | what the node knows about itself: the reports that tasks share, its metrics, and its history |
-//! | [`fatal`], [`backoff`], `chores`, `sorted_queue` | what all tasks use |
+//! | [`fatal`], `chores`, `sorted_queue` | what all tasks use |
 //! | `intake` | where commands wait while the node has enough in progress |
 //! | [`membership`] | identity of the node; which change of the members comes next |
 //! | [`snapshots`] | the snapshot files |
@@ -65,8 +65,6 @@
 pub mod api;
 #[cfg_attr(not(clippy), doc(hidden))]
 pub mod archive;
-#[cfg_attr(not(clippy), doc(hidden))]
-pub mod backoff;
 mod checks;
 mod chores;
 #[cfg_attr(not(clippy), doc(hidden))]

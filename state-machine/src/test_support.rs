@@ -8,8 +8,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use bytes::Bytes;
 use protocol::machine::entries::{Entry, EntryBatchBuilder, EntryHeader, EntryKind};
 use protocol::machine::{
-    Apply, Attach, BeginRestore, CONTRACT_VERSION, CommandResult, FinishRestore, Info,
-    RestoreError, WriteRestore,
+    Apply, Attach, BeginRestore, CommandResult, FinishRestore, Info, RestoreError, WriteRestore,
 };
 
 use crate::machine::attachment::MemoryAttachment;
@@ -20,7 +19,7 @@ pub(crate) const CLUSTER: u128 = 77;
 pub(crate) const NODE: u64 = 5;
 
 pub(crate) fn attach(boot: u64) -> Attach {
-    Attach { contract: CONTRACT_VERSION, cluster: CLUSTER, node: NODE, boot }
+    Attach::new(CLUSTER, NODE, boot)
 }
 
 /// Returns a host to which boot 1 is attached.
@@ -63,7 +62,8 @@ impl<M: Machine, T> Host<M, T> {
         at: LogId,
         pieces: &[Vec<u8>],
     ) -> Result<FinishRestore, RestoreError> {
-        let begin = BeginRestore { boot: 1, applied_term: at.term, applied_index: at.index };
+        let begin =
+            BeginRestore { boot: 1, applied_term: at.term, applied_index: at.index, level: None };
         let (restore, mut offset) = (self.begin_restore(&begin).unwrap()?.restore, 0);
         for piece in pieces {
             let (bytes, checksum) = (Bytes::from(piece.clone()), crc32c::crc32c(piece));

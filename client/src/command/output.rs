@@ -12,6 +12,7 @@ pub(super) use protocol::client::log::utc;
 use protocol::hex::to_hex;
 use protocol::kv::json::with_bytes;
 use serde_json::{Value, json};
+use unicode_width::UnicodeWidthStr;
 
 use super::error::CliError;
 use super::quoting;
@@ -204,21 +205,38 @@ pub(super) fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
     cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell.to_owned() }).into()
 }
 
-/// Aligns columns. The last cell of a row does not widen its column.
+/// Aligns columns.
 pub(super) fn table(rows: &[Vec<String>]) -> String {
-    let mut widths: Vec<usize> = Vec::new();
-    for row in rows {
-        for (column, cell) in row.iter().take(row.len().saturating_sub(1)).enumerate() {
-            widths.resize(widths.len().max(column + 1), 0);
-            widths[column] = widths[column].max(cell.chars().count());
+    let widths = Widths::of(rows);
+    rows.iter().map(|row| widths.line(row)).collect::<Vec<_>>().join("\n")
+}
+
+/// The widths of a table's columns in a terminal, where a character can take two cells, or none.
+#[derive(Debug)]
+pub(super) struct Widths(Vec<usize>);
+
+impl Widths {
+    /// The last cell of a row does not widen its column.
+    pub(super) fn of(rows: &[Vec<String>]) -> Self {
+        let mut widths: Vec<usize> = Vec::new();
+        for (_, cells) in rows.iter().filter_map(|row| row.split_last()) {
+            widths.resize(widths.len().max(cells.len()), 0);
+            for (width, cell) in widths.iter_mut().zip(cells) {
+                *width = cell.width().max(*width);
+            }
         }
+        Self(widths)
     }
-    let line = |row: &Vec<String>| {
-        let widths = widths.iter().copied().chain([0]);
-        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}"));
-        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+
+    /// A cell that is wider than its column is not cut.
+    pub(super) fn line(&self, row: &[String]) -> String {
+        let widths = self.0.iter().copied().chain(std::iter::repeat(0));
+        let padded = row
+            .iter()
+            .zip(widths)
+            .map(|(cell, width)| cell.clone() + &" ".repeat(width.saturating_sub(cell.width())));
+        padded.collect::<Vec<_>>().join("  ").trim_end().to_owned()
+    }
 }
 
 #[cfg(test)]
@@ -356,5 +374,11 @@ mod tests {
             assert_eq!(json["session"] == "000000000000002a", may_be_repeated, "{json}");
             assert_eq!(json["sequence"] == 7, may_be_repeated, "{json}");
         }
+    }
+
+    #[test]
+    fn columns_are_aligned_by_the_cells_of_a_terminal() {
+        let rows = [row(["東京", "1"]), row(["Zu\u{308}rich", "2"]), row(["a", "3"])];
+        assert_eq!(table(&rows), "東京    1\nZu\u{308}rich  2\na       3");
     }
 }

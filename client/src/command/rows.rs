@@ -10,6 +10,7 @@ use protocol::internal::needs_guard;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::output::Widths;
 use super::quoting;
 
 /// The first rows of a table give its columns their widths: so many, or fewer if they have more bytes than this.
@@ -43,7 +44,7 @@ pub(super) struct Printer<W: Write = BufWriter<Stdout>> {
     rows: usize,
     /// The lines of a table that wait for its widths, and their size.
     waiting: (Vec<Vec<String>>, usize),
-    widths: Option<Vec<usize>>,
+    widths: Option<Widths>,
 }
 
 impl Printer {
@@ -153,24 +154,12 @@ impl<W: Write> Printer<W> {
 
     fn print_waiting(&mut self) -> io::Result<()> {
         let lines = std::mem::take(&mut self.waiting).0;
-        let width = |column: usize| {
-            lines.iter().filter_map(|it| Some(it.get(column)?.chars().count())).max().unwrap_or(0)
-        };
-        let Some(first) = lines.first() else { return Ok(()) };
-        let widths = self
-            .widths
-            .get_or_insert_with(|| (0..first.len().saturating_sub(1)).map(width).collect());
+        if lines.is_empty() {
+            return Ok(());
+        }
+        let widths = self.widths.get_or_insert_with(|| Widths::of(&lines));
         for cells in &lines {
-            let padded = |(cell, width): (&String, &usize)| {
-                cell.clone() + &" ".repeat(width.saturating_sub(cell.chars().count()))
-            };
-            let line = cells
-                .iter()
-                .zip(widths.iter().chain([&0]))
-                .map(padded)
-                .collect::<Vec<_>>()
-                .join("  ");
-            writeln!(self.out, "{}", line.trim_end())?;
+            writeln!(self.out, "{}", widths.line(cells))?;
         }
         Ok(())
     }

@@ -37,13 +37,13 @@ mod verdict;
 mod web;
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
+use protocol::hex::to_hex;
 use protocol::tables::lineage::Commit;
 use ring::digest::{Context, SHA256};
 use tokio::sync::oneshot;
@@ -273,8 +273,5 @@ fn sum_of(parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
         sum.update(if number == 0 { b"" } else { b"\0" });
         sum.update(part.as_ref());
     }
-    sum.finish().as_ref()[..10].iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    to_hex(&sum.finish().as_ref()[..10])
 }

@@ -11,10 +11,10 @@ use protocol::member::MAX_SEEDS;
 use protocol::settings::stop_with_supervisor;
 use protocol::text_file;
 use serde::{Deserialize, Serialize};
-use tempfile::NamedTempFile;
 
 use crate::nodes::dev_arguments::Dev;
 use crate::os::files::real_path;
+use crate::os::files::replace_with;
 use crate::os::ports::RAFT_OFFSET;
 use crate::supervisor::{
     Bootstrap, NodeProvider, NodeSettings, Programs, STOP_GRACE, first_index_variable, lock, run,
@@ -176,12 +176,7 @@ impl Cluster {
         let text = serde_json::to_string_pretty(self)?;
         let write = || {
             fs::create_dir_all(&self.directory)?;
-            // If the disk is full, the old file stays.
-            let mut new = NamedTempFile::new_in(&self.directory)?;
-            new.write_all(text.as_bytes())?;
-            new.as_file().sync_all()?;
-            new.persist(&path)?;
-            fs::File::open(&self.directory)?.sync_all()
+            replace_with(&path, |new| new.write_all(text.as_bytes()))
         };
         write().map_err(|error| anyhow!("cannot write {}: {error}", path.display()))
     }

@@ -11,9 +11,9 @@ use anyhow::{Context, Result, anyhow};
 use bucket::Keys;
 use clap::Args;
 use protocol::keys::{ClusterKeys, KeyFile};
-use tempfile::NamedTempFile;
 
 use crate::os::error::usage;
+use crate::os::files::{real_path, replace_with};
 use crate::os::output::succeed_with;
 use crate::supervisor::commands::ClusterArgs;
 
@@ -54,19 +54,14 @@ fn new_archive_key(file: &Path) -> Result<ExitCode> {
         Keys::new_line()?,
         older.transpose()?.unwrap_or_default().trim_start_matches('\u{feff}')
     );
-    let write = || -> io::Result<()> {
-        let file = crate::os::files::real_path(file)?;
-        let directory = file.parent().unwrap_or(&file);
-        let mut new = NamedTempFile::new_in(directory)?;
-        new.write_all(text.as_bytes())?;
-        // The node must still be able to read it.
-        if let Some(old) = &old {
-            fchown(new.as_file(), Some(old.uid()), Some(old.gid()))?;
-            new.as_file().set_permissions(old.permissions())?;
-        }
-        new.as_file().sync_all()?;
-        new.persist(&file)?;
-        File::open(directory)?.sync_all()
+    let write = || {
+        replace_with(&real_path(file)?, |new| {
+            new.write_all(text.as_bytes())?;
+            // The node must still be able to read it.
+            let Some(old) = &old else { return Ok(()) };
+            fchown(&*new, Some(old.uid()), Some(old.gid()))?;
+            new.set_permissions(old.permissions())
+        })
     };
     write().map_err(|error| anyhow!("cannot write {}: {error}", file.display()))?;
     let others = if old.is_some() {
@@ -84,14 +79,10 @@ fn new_archive_key(file: &Path) -> Result<ExitCode> {
 /// A process that runs the old file goes on, and none sees half of the new one.
 pub(crate) fn copy_self(file: &Path) -> Result<ExitCode> {
     let file = if file.is_dir() { &file.join("outrigger") } else { file };
-    let copy = || -> io::Result<()> {
-        let file = std::path::absolute(file)?;
-        let mut new = NamedTempFile::new_in(file.parent().unwrap_or(&file))?;
-        io::copy(&mut File::open(protocol::internal::system::own_file()?)?, &mut new)?;
-        new.as_file().set_permissions(Permissions::from_mode(0o755))?;
-        new.as_file().sync_all()?;
-        Ok(new.persist(file).map(drop)?)
-    };
-    copy().map_err(|error| anyhow!("cannot write {}: {error}", file.display()))?;
+    let copied = replace_with(file, |new| {
+        io::copy(&mut File::open(protocol::internal::system::own_file()?)?, new)?;
+        new.set_permissions(Permissions::from_mode(0o755))
+    });
+    copied.map_err(|error| anyhow!("cannot write {}: {error}", file.display()))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -2,7 +2,7 @@
 
 use std::fs::{File, Permissions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::chown;
+use std::os::unix::fs::fchown;
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
@@ -21,17 +21,28 @@ pub(crate) fn replace(
     permissions: Permissions,
     group: Option<u32>,
 ) -> io::Result<()> {
-    let directory = file.parent().unwrap_or(file);
+    replace_with(file, |new| {
+        new.write_all(content)?;
+        if group.is_some() {
+            fchown(&*new, None, group)?;
+        }
+        new.set_permissions(permissions)
+    })
+}
+
+/// Replaces a file at once and durably by the one that `fill` has written. At first, only its owner may read that. After an error, the old file stays.
+pub(crate) fn replace_with(
+    file: &Path,
+    fill: impl FnOnce(&mut File) -> io::Result<()>,
+) -> io::Result<()> {
+    let file = std::path::absolute(file)?;
+    let directory = file.parent().unwrap_or(&file);
     let mut new = NamedTempFile::new_in(directory)?;
-    new.write_all(content)?;
-    if group.is_some() {
-        chown(new.path(), None, group)?;
-    }
-    new.as_file().set_permissions(permissions)?;
+    fill(new.as_file_mut())?;
 
     // The content must be durable before it has the name, and the name before the caller goes on.
     new.as_file().sync_all()?;
-    new.persist(file)?;
+    new.persist(&file)?;
     File::open(directory)?.sync_all()
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
+use protocol::backoff::Backoff;
 use protocol::settings::Program;
 use rustix::process::{Pid, Signal};
 
@@ -13,8 +14,7 @@ use super::exit::Exit;
 use crate::supervisor::control::{ProcessDescription, ProcessState};
 
 /// Pause before the first restart. Each further failure doubles it.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 /// After this time without a failure, the first pause is used again.
 const STABLE: Duration = Duration::from_secs(10);
 
@@ -30,7 +30,7 @@ pub(super) struct Process {
     running: Option<Running>,
     /// Earliest time of the next start.
     start_at: Instant,
-    next_pause: Duration,
+    pauses: Backoff,
     /// How it ended last.
     pub(super) last_exit: Option<Exit>,
 }
@@ -54,7 +54,7 @@ impl Process {
             is_wanted: true,
             running: None,
             start_at: now,
-            next_pause: FIRST_PAUSE,
+            pauses: PAUSES,
             last_exit: None,
         }
     }
@@ -109,7 +109,7 @@ impl Process {
 
     /// Starts the process at once, without a pause after earlier failures.
     pub(super) fn want_now(&mut self, now: Instant) {
-        (self.is_wanted, self.start_at, self.next_pause) = (true, now, FIRST_PAUSE);
+        (self.is_wanted, self.start_at, self.pauses) = (true, now, PAUSES);
     }
 
     /// Returns how the process ended, once, when its whole group has ended. `reaped`: the children
@@ -126,7 +126,7 @@ impl Process {
             return None;
         }
         if now.duration_since(running.since) >= STABLE {
-            self.next_pause = FIRST_PAUSE;
+            self.pauses.reset();
         }
         self.running = None;
         self.last_exit = Some(exit);
@@ -141,8 +141,7 @@ impl Process {
 
     /// Postpones the next start.
     pub(super) fn delay(&mut self, now: Instant) {
-        self.start_at = now + self.next_pause;
-        self.next_pause = (self.next_pause * 2).min(LONGEST_PAUSE);
+        self.start_at = now + self.pauses.step();
     }
 
     /// Sends SIGTERM at the first call. Sends SIGKILL after `deadline`, but not earlier than

@@ -17,7 +17,6 @@ use protocol::hex::{from_hex, to_hex};
 use protocol::keys::ClusterKeys;
 use protocol::machine::versions::{VersionServiceRequest, VersionServiceResponse};
 use protocol::machine::{StateMachineServiceRequest, StateMachineServiceResponse};
-use protocol::machine::{agenda, queries};
 use protocol::member::{MemberServiceRequest, MemberServiceResponse};
 use protocol::token::{Role, Token};
 use protocol::wire::{Codec, Hello, HelloError, HelloRefusal, Io, Service};
@@ -48,10 +47,6 @@ async fn every_kind_of_message_is_recorded_and_unchanged() {
     recording.contract::<MemberServiceResponse>("member-answer");
     recording.contract::<StateMachineServiceRequest>("machine-request");
     recording.contract::<StateMachineServiceResponse>("machine-answer");
-    recording.contract::<agenda::Call>("agenda-request");
-    recording.contract::<agenda::Report>("agenda-answer");
-    recording.contract::<queries::Queries>("queries-request");
-    recording.contract::<queries::Answers>("queries-answer");
     recording.contract::<VersionServiceRequest>("version-request");
     recording.contract::<VersionServiceResponse>("version-answer");
     recording.contract::<Envelope>("gossip-envelope");
@@ -152,7 +147,7 @@ async fn hellos(recording: &mut Recording) {
     };
     let opening =
         async |hello: Hello| sent(&[], async |mut io| drop(hello.open(&mut io).await)).await;
-    for (service, version) in [(Peer, 5), (Client, 2), (StateMachine, 1), (Member, 4), (Health, 1)]
+    for (service, version) in [(Peer, 5), (Client, 2), (StateMachine, 3), (Member, 4), (Health, 1)]
     {
         let (theirs, ours) = (released(service, version), Hello::new(service, 7, 8, 1));
         let bytes = opening(theirs).await;
@@ -181,6 +176,25 @@ async fn hellos(recording: &mut Recording) {
             );
         };
         sent(&bytes, read).await;
+    }
+}
+
+/// Each side of this release names the step, whether it has called or was called.
+#[tokio::test]
+async fn state_machine_and_raft_of_the_last_release_are_told_what_to_rebuild_or_restart() {
+    let ours = Hello::new(Service::StateMachine, 7, 8, 9);
+    let released = Hello { versions: (1, 1), ..ours };
+    for (caller, server) in [(ours, released), (released, ours)] {
+        let (near, far) = UnixStream::pair().unwrap();
+        let (mut near, mut far) = (Io::Unix(near), Io::Unix(far));
+        let (opened, answered) =
+            tokio::join!(caller.open(&mut near), server.answer(&mut far, |_| Ok(())));
+        let error = if caller == ours { opened } else { answered }.unwrap_err().to_string();
+        for part in
+            ["release 0.1.22 or earlier", "Restart `raft` and `state-machine`", "rebuild that file"]
+        {
+            assert!(error.contains(part), "{error}");
+        }
     }
 }
 

@@ -5,21 +5,21 @@ use protocol::client::operator::CallError;
 use protocol::client::overview::{CommandRow, MAX_ROWS, NodeRow, Overview, Verdict};
 use protocol::client::{LeaderHint, MemberStatus, NodeStatus, SubmitError};
 use protocol::compat::{Fault, MachineState, Resignation, lacks_leader};
-use protocol::level;
-use protocol::machine::failure::{blames_command, is_at_entries};
-use protocol::machine::versions::Version;
-use protocol::machine::{KV_TYPE, PROGRAM_TYPE, RestoreError, agenda, queries};
+use protocol::machine::{KV_TYPE, PROGRAM_TYPE, RestoreError};
 
 use super::recorded::sentence;
 
 #[test]
 fn recorded_refusals_are_said_and_recognised() {
-    let refused = |name| SubmitError::Refused { reason: sentence(name).to_owned() };
-    let (no_room, reused) = (refused("refusal/no-room"), refused("refusal/sequence-reused"));
-    assert_eq!(SubmitError::no_room("the disk is full"), no_room);
-    assert_eq!(SubmitError::sequence_reused(7), reused);
-    assert_eq!((no_room.is_no_room(), no_room.is_sequence_reused()), (true, false));
-    assert_eq!((reused.is_no_room(), reused.is_sequence_reused()), (false, true));
+    for (error, name) in [
+        (SubmitError::no_room("the disk is full"), "refusal/no-room"),
+        (SubmitError::sequence_reused(7), "refusal/sequence-reused"),
+    ] {
+        let recorded =
+            postcard::to_vec(&SubmitError::Refused { reason: sentence(name).to_owned() }).unwrap();
+        assert_eq!(postcard::to_vec(&error).unwrap(), recorded, "{name}");
+        assert_eq!(postcard::from_bytes::<SubmitError>(&recorded).unwrap(), error, "{name}");
+    }
 }
 
 #[test]
@@ -45,21 +45,6 @@ fn recorded_failures_of_calls_lack_a_leader() {
 fn bad_snapshot_is_said_as_recorded() {
     let error = RestoreError::BadSnapshot { reason: "it is too short".to_owned() };
     assert_eq!(error.to_string(), sentence("failure/bad-snapshot"));
-}
-
-#[test]
-fn recorded_failures_blame_commands_and_name_entries() {
-    for (name, expected) in [
-        ("failure/raised", (true, true)),
-        ("failure/panicked-at-command", (true, true)),
-        ("failure/panicked", (false, true)),
-        ("failure/ended-at-entry", (false, true)),
-        ("failure/ended-at-entries", (false, true)),
-        ("failure/ended", (false, false)),
-    ] {
-        let failure = sentence(name);
-        assert_eq!((blames_command(failure), is_at_entries(failure)), expected, "{name}");
-    }
 }
 
 #[test]
@@ -104,16 +89,8 @@ fn recorded_texts_have_their_types() {
 }
 
 #[test]
-fn recorded_versions_announce_what_a_state_machine_can_do() {
+fn types_of_state_machines_are_said_as_recorded() {
     assert_eq!([KV_TYPE, PROGRAM_TYPE], ["type/store", "type/program"].map(sentence));
-    for (name, has_queries, program) in
-        [("version/store", true, None), ("version/program", false, Some(Version(2)))]
-    {
-        let version = sentence(name);
-        assert_eq!((level::named_in(version), agenda::is_announced(version)), (3, true), "{name}");
-        assert_eq!(queries::is_announced(version), has_queries, "{name}");
-        assert_eq!(Version::named_in(version), program, "{name}");
-    }
 }
 
 #[test]

@@ -3,6 +3,8 @@
 use std::str::FromStr;
 use std::time::{Duration, UNIX_EPOCH};
 
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 use serde::{Deserialize, Deserializer, de};
 use serde_json::{Value, json};
 
@@ -76,33 +78,28 @@ impl FromStr for Moment {
     type Err = NoMoment;
 
     fn from_str(text: &str) -> Result<Self, NoMoment> {
-        let (text, in_ms) = (text.trim(), |time: Duration| u64::try_from(time.as_millis()).ok());
+        let text = text.trim();
         if let Ok(index) = text.parse() {
             return Ok(Self::Index(index));
         }
-        let time_ms = if let Ok(ago) =
-            humantime::parse_duration(text.trim_end_matches("ago").trim())
-        {
-            in_ms(ago).map(|ago_ms| crate::wall_clock_ms().saturating_sub(ago_ms))
-        } else {
-            let (local, ahead_ms) = without_zone(text).unwrap_or((text.trim_end_matches('Z'), 0));
-            let seconds = if local.len() == "2026-05-04T14:30".len() { ":00" } else { "" };
-            let time = humantime::parse_rfc3339_weak(&format!("{local}{seconds}")).ok();
-            time.and_then(|it| {
-                in_ms(it.duration_since(UNIX_EPOCH).ok()?)?.checked_add_signed(-ahead_ms)
-            })
-        };
-        time_ms.map(Self::Time).ok_or(NoMoment)
+        time_ago_ms(text).or_else(|| calendar_time_ms(text)).map(Self::Time).ok_or(NoMoment)
     }
 }
 
-/// Splits off a zone such as `+02:00`, and returns it in milliseconds.
-fn without_zone(text: &str) -> Option<(&str, i64)> {
-    let (local, zone) = text.split_at_checked(text.len().checked_sub("+02:00".len())?)?;
-    let (hours, minutes) = zone.strip_prefix(['+', '-'])?.split_once(':')?;
-    let minutes =
-        i64::from(hours.parse::<u8>().ok()?) * 60 + i64::from(minutes.parse::<u8>().ok()?);
-    Some((local.trim_end(), minutes * if zone.starts_with('-') { -60_000 } else { 60_000 }))
+fn time_ago_ms(text: &str) -> Option<u64> {
+    let ago = humantime::parse_duration(text.trim_end_matches("ago").trim()).ok()?;
+    Some(crate::wall_clock_ms().saturating_sub(ago.as_millis().try_into().ok()?))
+}
+
+fn calendar_time_ms(text: &str) -> Option<u64> {
+    // Many programs print a space before the offset, which RFC 3339 does not allow.
+    let text = text.replace(" +", "+").replace(" -", "-");
+    // The name of a zone would be ignored.
+    let pieces = Pieces::parse(&text).ok().filter(|it| it.time_zone_annotation().is_none())?;
+
+    let local = pieces.date().to_datetime(pieces.time()?);
+    let time = pieces.to_numeric_offset().unwrap_or(Offset::UTC).to_timestamp(local).ok()?;
+    time.as_millisecond().try_into().ok()
 }
 
 impl<'de> Deserialize<'de> for Moment {
@@ -185,6 +182,7 @@ mod tests {
             "1970-01-02T00:00:00Z",
             "1970-01-02 00:00",
             "1970-01-02T02:30+02:30",
+            "1970-01-01 23:00:00 -0100",
             " 1970-01-01 23:00:00.000 -01:00",
         ] {
             assert_eq!(text.parse(), Ok(Moment::Time(86_400_000)), "{text}");

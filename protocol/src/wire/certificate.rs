@@ -5,31 +5,16 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use rustls::pki_types::alg_id::RSA_ENCRYPTION;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::oid_registry::{
+    OID_EC_P256, OID_KEY_TYPE_EC_PUBLIC_KEY, OID_NIST_EC_P384, OID_SIG_ED25519,
+};
+use x509_parser::public_key::PublicKey;
+use x509_parser::time::ASN1Time;
+use x509_parser::x509::SubjectPublicKeyInfo;
 
-use super::tls::provider;
-
-const BOOLEAN: u8 = 0x01;
-const INTEGER: u8 = 0x02;
-const UTC_TIME: u8 = 0x17;
-const SEQUENCE: u8 = 0x30;
-const EXTENSIONS: u8 = 0xa3;
-
-/// The places of the sequences in the signed part (§4.1).
-const VALIDITY: usize = 2;
-const SUBJECT: usize = 3;
-const KEY: usize = 4;
-
-const COMMON_NAME: &[u8] = &[0x55, 4, 3];
-/// The ids of all standard extensions begin like this.
+/// The ids of all standard extensions begin like this: 2.5.29.
 const STANDARD: &[u8] = &[0x55, 29];
-const KEY_USAGE: &[u8] = &[0x55, 29, 15];
-const BASIC_CONSTRAINTS: &[u8] = &[0x55, 29, 19];
-const PURPOSES: &[u8] = &[0x55, 29, 37];
-/// The purposes `clientAuth` and `anyExtendedKeyUsage`.
-const FOR_CLIENTS: [&[u8]; 2] = [&[0x2b, 6, 1, 5, 5, 7, 3, 2], &[0x55, 29, 37, 0]];
-/// The bit `keyCertSign` in the first byte of a key usage.
-const SIGNS_CERTIFICATES: u8 = 0x04;
 
 const MAX_SHOWN_CHARS: usize = 100;
 
@@ -72,12 +57,10 @@ pub struct Certificate<'a>(pub &'a [u8]);
 impl<'a> Certificate<'a> {
     /// `None` unless the subject has exactly one.
     pub fn common_name(self) -> Option<&'a str> {
-        let pairs = values(self.sequence(SUBJECT)?).flat_map(|(_, set)| values(set));
-        let mut names = pairs.filter_map(|(_, pair)| {
-            let mut parts = values(pair);
-            (parts.next()?.1 == COMMON_NAME).then(|| parts.next())?
-        });
-        str::from_utf8(names.next().filter(|_| names.next().is_none())?.1).ok()
+        let parsed = self.parsed()?;
+        let mut names = parsed.subject.iter_common_name();
+        let name = names.next().filter(|_| names.next().is_none())?;
+        str::from_utf8(name.attr_value().data).ok()
     }
 
     /// Returns the common name in a form that is safe in a terminal, and in the label of a metric.
@@ -94,30 +77,32 @@ impl<'a> Certificate<'a> {
 
     /// Returns its beginning in seconds since 1970. An earlier one is 0.
     pub fn not_before_s(self) -> u64 {
-        self.time_s(0).unwrap_or_default()
+        self.parsed().and_then(|it| seconds(it.validity.not_before)).unwrap_or_default()
     }
 
     /// Returns its last valid second since 1970.
     pub fn not_after_s(self) -> Option<u64> {
-        self.time_s(1)
+        seconds(self.parsed()?.validity.not_after)
     }
 
     /// Returns why it cannot be the authority of clients at this time.
     pub fn flaw_as_authority(self, now_s: u64) -> Option<Flaw> {
-        let Some(until_s) = self.not_after_s() else { return Some(Flaw::Unreadable) };
-        let is_authority = self.constraint(BOOLEAN).is_some_and(|it| it != [0]);
-        let is_for_clients = self
-            .extension(PURPOSES)
-            .is_none_or(|all| values(all).any(|(_, id)| FOR_CLIENTS.contains(&id)));
-        let is_understood =
-            self.extensions().all(|(id, is_critical, _)| !is_critical || id.starts_with(STANDARD));
+        let (Some(parsed), Some(until_s)) = (self.parsed(), self.not_after_s()) else {
+            return Some(Flaw::Unreadable);
+        };
+        let is_for_clients = parsed
+            .extended_key_usage()
+            .is_ok_and(|usage| usage.is_none_or(|it| it.value.client_auth || it.value.any));
+        let is_understood = parsed
+            .iter_extensions()
+            .all(|it| !it.critical || it.oid.as_bytes().starts_with(STANDARD));
         let from_s = self.not_before_s();
         let checks = [
-            (is_authority, Flaw::NoAuthority),
+            (parsed.is_ca(), Flaw::NoAuthority),
             (self.may_sign_certificates(), Flaw::NoSigning),
             (is_for_clients, Flaw::NotForClients),
             (is_understood, Flaw::Extension),
-            (self.has_supported_key() == Some(true), Flaw::Key),
+            (is_supported(parsed.public_key()), Flaw::Key),
             (now_s <= until_s, Flaw::Expired(until_s)),
             (now_s >= from_s, Flaw::Early(from_s)),
         ];
@@ -126,73 +111,38 @@ impl<'a> Certificate<'a> {
 
     /// Whether its key usage allows that, or it has none.
     pub fn may_sign_certificates(self) -> bool {
-        // The bits follow the number of the unused ones.
-        self.extension(KEY_USAGE)
-            .is_none_or(|bits| bits.get(1).is_some_and(|it| it & SIGNS_CERTIFICATES != 0))
+        self.parsed().is_some_and(|parsed| {
+            parsed.key_usage().is_ok_and(|usage| usage.is_none_or(|it| it.value.key_cert_sign()))
+        })
     }
 
     /// Returns how many further authorities may stand between this one and a client.
     pub fn most_intermediates(self) -> usize {
-        self.constraint(INTEGER).and_then(number).unwrap_or(usize::MAX)
+        let most =
+            self.parsed().and_then(|it| it.basic_constraints().ok()??.value.path_len_constraint);
+        most.map_or(usize::MAX, |most| most as usize)
     }
 
-    fn has_supported_key(self) -> Option<bool> {
-        let mut parts = values(self.sequence(KEY)?);
-        let (algorithm, bits) = (parts.next()?.1, parts.next()?.1);
-        if algorithm == &*RSA_ENCRYPTION {
-            let modulus = values(values(bits.get(1..)?).next()?.1).next()?.1;
-            let bytes = modulus.strip_prefix(&[0]).unwrap_or(modulus).len();
-            return Some((2048 / 8..=8192 / 8).contains(&bytes));
-        }
-        let known = provider().signature_verification_algorithms.all;
-        Some(known.iter().any(|it| algorithm == &*it.public_key_alg_id()))
+    fn parsed(self) -> Option<X509Certificate<'a>> {
+        x509_parser::parse_x509_certificate(self.0).ok().map(|(_, parsed)| parsed)
     }
+}
 
-    fn signed_part(self) -> impl Iterator<Item = (u8, &'a [u8])> {
-        let signed = values(self.0).next().and_then(|(_, whole)| values(whole).next());
-        values(signed.unwrap_or_default().1)
+/// Whether ring, the provider of rustls, can check the signatures of this key.
+fn is_supported(key: &SubjectPublicKeyInfo<'_>) -> bool {
+    if let Ok(PublicKey::RSA(rsa)) = key.parsed() {
+        let bytes = rsa.modulus.strip_prefix(&[0]).unwrap_or(rsa.modulus).len();
+        return (2048 / 8..=8192 / 8).contains(&bytes);
     }
+    let algorithm = &key.algorithm.algorithm;
+    let curve = key.algorithm.parameters().and_then(|it| it.as_oid().ok());
+    let is_known_curve = curve.is_some_and(|it| it == OID_EC_P256 || it == OID_NIST_EC_P384);
+    *algorithm == OID_SIG_ED25519 || *algorithm == OID_KEY_TYPE_EC_PUBLIC_KEY && is_known_curve
+}
 
-    fn sequence(self, place: usize) -> Option<&'a [u8]> {
-        Some(self.signed_part().filter(|(tag, _)| *tag == SEQUENCE).nth(place)?.1)
-    }
-
-    /// Returns the id of each one, whether it is critical, and its value in DER.
-    fn extensions(self) -> impl Iterator<Item = (&'a [u8], bool, &'a [u8])> {
-        let lists = self.signed_part().filter(|(tag, _)| *tag == EXTENSIONS);
-        let all = lists.flat_map(|(_, list)| values(list)).flat_map(|(_, list)| values(list));
-        all.filter_map(|(_, one)| {
-            let is_critical = values(one).any(|(tag, it)| tag == BOOLEAN && it != [0]);
-            Some((values(one).next()?.1, is_critical, values(one).last()?.1))
-        })
-    }
-
-    /// Returns the content of its value.
-    fn extension(self, wanted: &[u8]) -> Option<&'a [u8]> {
-        let (.., value) = self.extensions().find(|(id, ..)| *id == wanted)?;
-        Some(values(value).next().unwrap_or_default().1)
-    }
-
-    /// Returns the part of the basic constraints that has this tag.
-    fn constraint(self, wanted: u8) -> Option<&'a [u8]> {
-        Some(values(self.extension(BASIC_CONSTRAINTS)?).find(|(tag, _)| *tag == wanted)?.1)
-    }
-
-    fn time_s(self, place: usize) -> Option<u64> {
-        let (tag, time) = values(self.sequence(VALIDITY)?).nth(place)?;
-        let time = str::from_utf8(time).ok()?;
-        let century = match tag {
-            UTC_TIME if time < "50" => "20",
-            UTC_TIME => "19",
-            _ => "",
-        };
-        let mut time = format!("{century}{time}");
-        (time.len() == 15 && time.is_ascii()).then_some(())?;
-        for (at, separator) in [(12, ':'), (10, ':'), (8, 'T'), (6, '-'), (4, '-')] {
-            time.insert(at, separator);
-        }
-        Some(humantime::parse_rfc3339(&time).ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
-    }
+/// `None` before 1970.
+fn seconds(time: ASN1Time) -> Option<u64> {
+    time.timestamp().try_into().ok()
 }
 
 /// Returns a time of a certificate as people read it.
@@ -200,24 +150,4 @@ pub fn shown_time(time_s: u64) -> String {
     const END_OF_9999_S: u64 = 253_402_300_799;
     let time = UNIX_EPOCH + Duration::from_secs(time_s.min(END_OF_9999_S));
     humantime::format_rfc3339_seconds(time).to_string()
-}
-
-fn number(digits: &[u8]) -> Option<usize> {
-    digits.iter().try_fold(0_usize, |sum, digit| sum.checked_mul(256)?.checked_add((*digit).into()))
-}
-
-/// Returns the tag and the content of each value in DER.
-fn values(mut bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
-    std::iter::from_fn(move || {
-        let [tag, first, rest @ ..] = bytes else { return None };
-        let (length, rest) = if let Some(digits) = first.checked_sub(0x80) {
-            let (digits, rest) = rest.split_at_checked(digits.into())?;
-            (number(digits)?, rest)
-        } else {
-            ((*first).into(), rest)
-        };
-        let (content, rest) = rest.split_at_checked(length)?;
-        bytes = rest;
-        Some((*tag, content))
-    })
 }

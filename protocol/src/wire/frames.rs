@@ -312,7 +312,7 @@ mod tests {
         for (sizes, is_lent) in [([40_000, 9], true), ([40_000, 50_000], true), ([9_000, 9], false)]
         {
             let (message, mut unsent) = (message(sizes), Unsent::default());
-            unsent.push(&message).unwrap();
+            unsent.push(&message, MAX_FRAME_BYTES).unwrap();
             assert_eq!(unsent.parts().any(|part| part.as_ptr() == message.0.as_ptr()), is_lent);
             let usual = postcard::to_vec(&message).unwrap();
             let length = u32::try_from(usual.len()).unwrap().to_be_bytes();
@@ -343,7 +343,9 @@ mod tests {
     #[test]
     fn message_beyond_a_frame_is_not_sent() {
         let mut unsent = Unsent { tail: "before".into(), ..Unsent::default() };
-        unsent.push(&Message(vec![0; MAX_FRAME_BYTES].into(), Bytes::new())).unwrap_err();
+        unsent
+            .push(&Message(vec![0; MAX_FRAME_BYTES].into(), Bytes::new()), MAX_FRAME_BYTES)
+            .unwrap_err();
         assert!(unsent.parts().eq([b"before"]));
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use protocol::backoff::Backoff;
 use protocol::client::MemberStatus;
 use protocol::compat::{MEMBER_CONNECTED, Role, finds_peers};
 use protocol::member::{self as contract, State, Tags, View, WATCH_HOLD_MS};
@@ -14,7 +15,6 @@ use protocol::wire::{ConnectError, Endpoint};
 use tarpc::client::RpcError;
 use tokio::sync::{mpsc, watch};
 
-use crate::backoff::Backoff;
 use crate::consensus::{NodeId, NodeInfo};
 use crate::deadline;
 use crate::membership::autopilot::GossipMember;

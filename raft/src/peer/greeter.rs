@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use protocol::backoff::Backoff;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::peer_contract::{Greeting, PeerServiceClient};
-use crate::backoff::Backoff;
 use crate::chores::next_round;
 use crate::consensus::NodeId;
 use crate::deadline;

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
+use protocol::backoff::Backoff;
 use protocol::client;
 use protocol::client::introduction::{Introduction, MAX_PEERS, MEMBER_NOT_USED};
 use protocol::member::{MAX_ADDRESS_BYTES, MemberView, State, View};
@@ -23,7 +24,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::backoff::Backoff;
 use crate::deadline;
 use crate::membership::node::Node;
 use crate::membership::peer_list::{Difference, PeerList};

@@ -13,13 +13,13 @@ use anyhow::Context;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, poll_immediate};
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use protocol::backoff::Backoff;
 use protocol::wire::{ConnectError, Connection, Service};
 use tarpc::client::RpcError;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::backoff::Backoff;
 use crate::consensus::{AppendRequest, Envelope, Membership, Message, NodeId, Term};
 use crate::deadline;
 use crate::membership::node::Node;

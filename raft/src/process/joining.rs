@@ -5,13 +5,13 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use protocol::backoff::Backoff;
 use protocol::client::{self, JoinResponse};
 use protocol::keys::{ClusterKeys, KeyFileError};
 use protocol::member::PEERS_FILE;
 use protocol::token::Token;
 use protocol::wire::{Credentials, Endpoint};
 
-use crate::backoff::Backoff;
 use crate::deadline;
 use crate::membership::{identity, start_over};
 use crate::settings::Config;

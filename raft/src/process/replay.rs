@@ -12,6 +12,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use protocol::backoff::Backoff;
 use protocol::client::{QueryError, SubmitError};
 use protocol::keys::ClusterKeys;
 use protocol::machine::versions::{ProgramStatus, Stage};
@@ -22,7 +23,6 @@ use tokio::time::sleep;
 use super::jump::Jump;
 use super::start::Opened;
 use super::{RunError, RunMode, Spawner, panic_text};
-use crate::backoff::Backoff;
 use crate::command::Kind;
 use crate::consensus::Index;
 use crate::pipeline::ask;

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use protocol::backoff::Backoff;
 use protocol::client::operator::{Operator, Plea, Request};
 use protocol::task::spawn_blocking;
 use protocol::wire::{Endpoint, MAX_DEADLINE};
@@ -12,7 +13,6 @@ use tokio::time::{sleep, timeout};
 
 use super::AUTHOR;
 use crate::api::handles::Handles;
-use crate::backoff::Backoff;
 use crate::consensus::NodeId;
 use crate::membership::start_over;
 use crate::observe::reports::ResultNews;

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use protocol::machine::queries::Queries;
+use protocol::machine::Reads;
 
 use super::tests::{apply, dump, open};
 use super::*;
@@ -37,12 +37,14 @@ fn answers_to_many_queries_end_when_they_are_large_or_slow() {
     host.apply(Instant::now(), &batch(1, 1, &[put]), ()).unwrap();
     let ask = |boot, min_applied_index, queries: &[&'static str]| {
         let queries = queries.iter().map(|query| Bytes::from(*query)).collect();
-        let answers = host.queries(Queries { boot, min_applied_index, queries }, || true).unwrap();
-        answers.map(|answers| answers.0.len()).ok()
+        let answers = host
+            .read(&Reads { min_applied_index, queries, ..Reads::one(boot, "") }, || true)
+            .unwrap();
+        answers.map(|answers| answers.len()).ok()
     };
     assert_eq!(ask(1, 1, &["GET a", "nonsense", "GET large", "GET b"]), Some(4));
     assert_eq!(ask(1, 1, &["GET large"; 9]), Some(2));
     assert_eq!((ask(2, 1, &["GET a"]), ask(1, 2, &["GET a"])), (None, None));
-    let slow = Queries { boot: 1, min_applied_index: 1, queries: vec!["GET a".into(); 9] };
-    assert_eq!(host.queries(slow, || false).unwrap().unwrap().0.len(), 1);
+    let slow = Reads { queries: vec!["GET a".into(); 9], ..Reads::one(1, "") };
+    assert_eq!(host.read(&slow, || false).unwrap().unwrap().len(), 1);
 }

@@ -37,6 +37,7 @@ use tempfile::TempDir;
 
 use super::sql::{FILE, failure, functions};
 use super::*;
+use crate::machine::tables::TablesQuery;
 use crate::machine::{CommandResult, Entry, Event, LogId, MachineError, Position, RestoreFailure};
 
 const NOON_MS: u64 = 1_767_268_800_000;
@@ -189,7 +190,8 @@ impl Node {
     fn query(&self, query: &str) -> String {
         let mut reader = Reader::new(Arc::clone(self.tables.database()), 0);
         let program: (&dyn Rules, _) = (&Script, &*self.tables.declaration);
-        text(&reader.answer(program, query.as_bytes(), self.time_ms, Instant::now()).unwrap())
+        let query = TablesQuery::new(query.to_owned(), self.time_ms);
+        text(&reader.answer(program, &query, Instant::now()).unwrap().unwrap())
     }
 
     fn values(&self) -> String {

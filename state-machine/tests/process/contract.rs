@@ -4,10 +4,9 @@ use bytes::Bytes;
 use protocol::kv::command::{Command, MAX_VALUE_BYTES};
 use protocol::machine::entries::EntryBatch;
 use protocol::machine::{
-    AccessError, ApplyError, AttachError, CommandResult, Query, QueryError, SnapshotError,
-    SnapshotInfo,
+    AccessError, ApplyError, AttachError, CommandResult, QueryError, SnapshotError, SnapshotInfo,
 };
-use protocol::wire::Io;
+use protocol::wire::{Io, MAX_FRAME_BYTES};
 use tarpc::context;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
@@ -31,9 +30,33 @@ async fn connection_without_attach_is_refused() {
     let other = Raft::connect(&daemon.unix(), 1).await;
     let answer = other.try_apply(1, blob(&["PUT k v"])).await.unwrap();
     assert_eq!(answer, Err(ApplyError::Access(AccessError::NotAttached)));
-    let query = Query { boot: 1, min_applied_index: 0, query: Bytes::new() };
-    let answer = other.client.query(context::current(), query).await.unwrap();
+    let answer = other.query("").await.unwrap();
     assert_eq!(answer, Err(QueryError::Access(AccessError::NotAttached)));
+}
+
+#[tokio::test]
+async fn connection_beside_reads_and_pings_once_it_is_attached() {
+    let (_data_dir, daemon, raft) = Daemon::fresh(&[]).await;
+    raft.apply(1, &["PUT k v"]).await;
+    let beside = Raft::connect(&daemon.unix(), 1).await;
+    assert!(beside.client.ping(context::current()).await.unwrap());
+
+    let attach = async |boot| {
+        beside.client.attach_beside(context::current(), attach_request(boot)).await.unwrap()
+    };
+    assert_eq!(attach(2).await, Err(AccessError::NotAttached));
+    assert_eq!(beside.query("GET k").await.unwrap(), Err(AccessError::NotAttached.into()));
+    assert_eq!(attach(1).await, Ok(()));
+    assert_eq!(beside.get("k").await.as_deref(), Some("v"));
+}
+
+/// The writes of one command on tables can be larger than a frame of any other service.
+#[tokio::test]
+async fn request_larger_than_an_ordinary_frame_is_answered() {
+    let (_data_dir, _daemon, raft) = Daemon::fresh(&[]).await;
+    let answer = raft.query(vec![b'x'; MAX_FRAME_BYTES + 1]).await.unwrap().unwrap();
+    assert!(matches!(answer, CommandResult::Refused(_)), "{answer:?}");
+    assert_eq!(raft.apply(1, &["INCR n"]).await.results, [done("1")]);
 }
 
 #[tokio::test]
@@ -62,8 +85,7 @@ async fn largest_batch_value_and_answer_are_accepted() {
         raft.try_apply(1, blob(&[&before.encode().unwrap(), &put])).await.unwrap().unwrap();
     assert_eq!(applied.results.len(), 2);
     let query = Command::Get { key: "k".into() }.encode().unwrap();
-    let query = Query { boot: 1, min_applied_index: 2, query };
-    let answer = raft.client.query(context::current(), query).await.unwrap().unwrap();
+    let answer = raft.query(query).await.unwrap().unwrap();
     let CommandResult::Done(answer) = answer else { panic!("not found") };
     assert_eq!(answer[1..], value);
 }

@@ -4,7 +4,7 @@
 use std::os::unix::net::UnixStream;
 use std::thread;
 
-use protocol::machine::{AccessError, ApplyError, AttachError, CommandResult, Query, QueryError};
+use protocol::machine::{AccessError, ApplyError, AttachError, CommandResult};
 use tarpc::context;
 use tempfile::TempDir;
 
@@ -53,12 +53,7 @@ async fn program_that_ends_is_started_again_and_gets_the_command_again() {
     let lost = raft.try_apply(1, blob(&["a"])).await.unwrap();
     assert_eq!(lost, Err(ApplyError::Access(AccessError::Stopping)));
 
-    // Raft sends such a query to learn whether the program runs.
-    let ping = Query { boot: 0, min_applied_index: 0, query: bytes::Bytes::new() };
-    let answer = raft.client.query(context::current(), ping).await.unwrap();
-    // The state machine may already know that its program has ended. Then it answers `NotAttached`.
-    let reasons = [AccessError::Stopping, AccessError::NotAttached];
-    assert!(reasons.map(|reason| Err(QueryError::Access(reason))).contains(&answer), "{answer:?}");
+    assert!(!raft.client.ping(context::current()).await.unwrap());
 
     let (raft, errors) = attach(&daemon, 1).await;
     let reason = errors.first().unwrap().to_string();

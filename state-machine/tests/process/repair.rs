@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Instant;
 
-use protocol::machine::{self, Attach, AttachError, Query};
+use protocol::machine::{self, Attach, AttachError};
 use tarpc::context;
 use tempfile::TempDir;
 
@@ -54,8 +54,7 @@ async fn damage_that_a_read_finds_is_repaired() {
     let (daemon, raft) = start_with_table(&data_dir).await;
     flip_bit_in_table(&data_dir.path().join("machine"));
     for key in 0.. {
-        let query = Query { boot: 1, min_applied_index: 0, query: format!("GET k{key}").into() };
-        let Ok(Ok(value)) = raft.client.query(context::current(), query).await else { break };
+        let Ok(Ok(value)) = raft.query(format!("GET k{key}")).await else { break };
         assert_eq!(value, crate::support::done(&format!("\x01{key}")));
     }
     wait_until_empty(&daemon).await;

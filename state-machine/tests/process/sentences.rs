@@ -35,19 +35,11 @@ async fn eventually<T>(step: impl AsyncFn() -> Option<T>) -> T {
     }
 }
 
-/// Returns the marks that follow the number of a version. The level may rise, and calls may be added
-/// anywhere but after the program.
-fn marks(version: &str) -> Vec<&str> {
-    let marks = version.split('+').skip(1).filter_map(|mark| mark.split('.').next());
-    marks.filter(|mark| *mark != "call").collect()
-}
-
 #[tokio::test]
 async fn store_introduces_itself_as_recorded() {
     let data_dir = TempDir::new().unwrap();
     let (_daemon, _, info) = Daemon::attached(&data_dir, &[]).await;
     assert_eq!(info.name, sentence("type/store"));
-    assert_eq!(marks(&info.version), marks(sentence("version/store")));
 }
 
 #[test]
@@ -71,7 +63,9 @@ async fn failures_of_a_program_are_logged_as_recorded() {
     let reason = eventually(async || {
         match raft.client.attach(context::current(), attach_request(1)).await.unwrap() {
             Ok(_) => drop(raft.try_apply(1, blob(&["a"])).await),
-            Err(AttachError::NotRunning { reason, poison }) => return poison.map(|_| reason),
+            Err(AttachError::NotRunning(failure)) => {
+                return failure.poison.map(|_| failure.to_string());
+            }
             Err(other) => panic!("{other}"),
         }
         None
@@ -110,9 +104,8 @@ async fn program_with_versions_introduces_itself_and_refuses_another_one_as_reco
     let old = start("old.sh").await;
     let (_, info) = Raft::attach(&old.unix(), 1).await;
     assert_eq!(info.name, sentence("type/program"));
-    let released = info.version.replace("+callers", "");
-    assert_eq!(marks(&released), marks(sentence("version/program")));
-    follow(&old, Version::named_in(&info.version)).await;
+    assert!(info.can.has_agenda && info.can.program.is_some(), "{info:?}");
+    follow(&old, info.can.program).await;
     assert!(old.terminate().await.success());
 
     let problem = follow(&start("new.sh").await, None).await.problem;

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use protocol::kv::command::decode_value;
 use protocol::machine::entries::{EntryBatch, EntryBatchBuilder, EntryHeader, EntryKind};
 use protocol::machine::{
-    self, Applied, Apply, ApplyError, Attach, BeginRestore, BeginSnapshot, CONTRACT_VERSION,
-    CommandResult, FinishRestore, Info, Query, ReadSnapshot, RestoreError, SnapshotChunk,
+    self, Applied, Apply, ApplyError, Attach, BeginRestore, BeginSnapshot, CommandResult,
+    FinishRestore, Info, QueryError, ReadSnapshot, Reads, RestoreError, SnapshotChunk,
     SnapshotError, SnapshotInfo, StateMachineServiceClient, WriteRestore,
 };
 use protocol::wire::Endpoint;
@@ -153,7 +153,7 @@ pub(crate) struct Raft {
 }
 
 pub(crate) fn attach_request(boot: u64) -> Attach {
-    Attach { contract: CONTRACT_VERSION, cluster: CLUSTER, node: NODE, boot }
+    Attach::new(CLUSTER, NODE, boot)
 }
 
 impl Raft {
@@ -185,10 +185,16 @@ impl Raft {
         self.try_apply(first_index, blob(commands)).await.unwrap().unwrap()
     }
 
+    pub(crate) async fn query(
+        &self,
+        query: impl Into<Bytes>,
+    ) -> Result<Result<CommandResult, QueryError>, RpcError> {
+        let results = self.client.read(context::current(), Reads::one(self.boot, query)).await?;
+        Ok(results.map(|mut results| results.remove(0)))
+    }
+
     pub(crate) async fn get(&self, key: &str) -> Option<String> {
-        let query = format!("GET {key}").into();
-        let request = Query { boot: self.boot, min_applied_index: 0, query };
-        let result = self.client.query(context::current(), request).await.unwrap().unwrap();
+        let result = self.query(format!("GET {key}")).await.unwrap().unwrap();
         let CommandResult::Done(answer) = result else { panic!("{result:?}") };
         decode_value(&answer).unwrap().map(|value| String::from_utf8(value.to_vec()).unwrap())
     }
@@ -229,7 +235,7 @@ impl Raft {
     ) -> Result<Info, RestoreError> {
         let (boot, now) = (self.boot, context::current);
         let SnapshotInfo { applied_term, applied_index, .. } = *info;
-        let begin = BeginRestore { boot, applied_term, applied_index };
+        let begin = BeginRestore { boot, applied_term, applied_index, level: None };
         let mut state = self.client.begin_restore(now(), begin).await.unwrap()?;
         let restore = state.restore;
         for SnapshotChunk { offset, bytes, checksum, .. } in pieces {

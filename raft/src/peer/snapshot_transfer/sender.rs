@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use bytes::Bytes;
+use protocol::backoff::Backoff;
 use protocol::task::spawn_blocking;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinError;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::backoff::Backoff;
 use crate::consensus::{Envelope, LogId, Message, NodeId, Term, Token};
 use crate::deadline;
 use crate::membership::node::Node;

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::StreamExt;
+use protocol::backoff::Backoff;
 use protocol::machine::failure::{ENDED, Failure, FailureKind, STARTING, SWITCHING};
 use protocol::machine::versions::Version;
 use protocol::machine::{self as contract, Attach, AttachError, Info, StateMachineServiceClient};
@@ -28,7 +29,6 @@ pub use self::known::KnownMachine;
 pub(crate) use self::ping::while_alive;
 pub use self::restore::{SnapshotPieces, SnapshotSource, SourceError};
 
-use crate::backoff::Backoff;
 use crate::consensus::{Index, NodeId};
 use crate::deadline;
 use crate::pipeline::digest_commits::{DetachCause, MachineCall, MachineEvent, MachineTask};

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use protocol::backoff::Backoff;
 use protocol::compat::Worded;
 use protocol::machine::versions::{self, Offer, Version, VersionServiceClient};
 use protocol::machine::{
@@ -17,7 +18,6 @@ use tokio::time::{Instant, sleep};
 use tracing::Instrument;
 
 use super::{CONNECT_TIMEOUT, Down, RaftIdentity, SnapshotSource, restore};
-use crate::backoff::Backoff;
 use crate::chores;
 use crate::consensus::SnapshotMeta;
 pub use crate::control::{OwnFiles, Trial};

@@ -17,12 +17,12 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, UNIX_EPOCH};
 
+use protocol::backoff::Backoff;
 use protocol::compat::Worded;
 use protocol::wire::Endpoint;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::backoff::Backoff;
 use crate::consensus::{NodeId, SnapshotMeta};
 use crate::membership::node::Node;
 use crate::observe::counters::Metrics;

@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
+use protocol::backoff::Backoff;
 use protocol::machine::versions::Version;
 use protocol::settings::{Program, SUPERVISOR_VARIABLE};
 use protocol::task::spawn_blocking;
@@ -63,8 +64,7 @@ const START_LIMIT: Duration = Duration::from_mins(1);
 /// Time that a version has to stop for the next one.
 const STOP_GRACE: Duration = Duration::from_secs(4);
 /// Pause after the first failure. Each further one doubles it, unless the child has run for long.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
 const STABLE: Duration = Duration::from_secs(10);
 /// Exit codes that are about the node. The supervisor gets them, and decides.
 const NODE_FAILURES: [i32; 8] = [2, 3, 4, 11, 12, 13, 14, 16];
@@ -185,7 +185,7 @@ impl Executable {
         choice: &Choice,
         stop: impl Future<Output = ()>,
     ) -> u8 {
-        let (mut stop, mut pause) = (pin!(stop), FIRST_PAUSE);
+        let (mut stop, mut pauses) = (pin!(stop), PAUSES);
         loop {
             let (needed, began, mut child) = (choice.needed(), Instant::now(), None);
             let mut is_ready = false;
@@ -210,7 +210,7 @@ impl Executable {
                 info!("stopping the executable for another version");
                 drop(timeout(STOP_GRACE, terminate(&mut child)).await);
                 kill(&mut child).await;
-                pause = FIRST_PAUSE;
+                pauses.reset();
                 continue;
             };
             kill(&mut child).await;
@@ -227,8 +227,9 @@ impl Executable {
                 return exit_code(status).unwrap_or(1);
             }
             if began.elapsed() > STABLE {
-                pause = FIRST_PAUSE;
+                pauses.reset();
             }
+            let pause = pauses.step();
             warn!(reason = %failure, pause_ms = pause.as_millis(), "program failed");
             // It can also fail when it opens its data.
             choice.restored(is_ready);
@@ -236,8 +237,8 @@ impl Executable {
             // An upgrade can repair the node, so its supervisor must not wait for it.
             announce(config, false);
             tokio::select! {
-                () = sleep(pause) => pause = (pause * 2).min(LONGEST_PAUSE),
-                () = choice.needs_other(needed) => pause = FIRST_PAUSE,
+                () = sleep(pause) => {}
+                () = choice.needs_other(needed) => pauses.reset(),
                 () = &mut stop => return 0,
             }
         }

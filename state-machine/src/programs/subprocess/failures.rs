@@ -271,7 +271,10 @@ mod tests {
             let (mut failures, now) = (Failures::default(), Instant::now());
             let reason = failures.of_apply(error, Some(1..=2));
             failures.add(now, Some(now), &reason);
-            assert_eq!(failures.waits(now).as_deref(), Some(sentence(name)));
+            assert_eq!(
+                failures.waits(now).unwrap() + protocol::machine::failure::RESTARTS,
+                sentence(name)
+            );
         }
     }
 }

@@ -53,7 +53,7 @@ fn pinned_state_is_released_when_unreadable() {
             apply(&mut source);
             apply(&mut source);
             let pieces = read_all(&pin(&mut source, Instant::now()));
-            host.load(source.machine.applied, &pieces).unwrap();
+            host.load(source.hosted.applied, &pieces).unwrap();
             Some(held)
         }),
         ("idle", |host, held, now| {
@@ -132,7 +132,7 @@ fn second_attach_of_same_boot_keeps_transfers() {
     apply(&mut source);
     let held = pin(&mut source, Instant::now());
     let (mut host, _) = start();
-    let restore = host.upload(source.machine.applied, &[]).unwrap().restore;
+    let restore = host.upload(source.hosted.applied, &[]).unwrap().restore;
     let mut offset = 0;
     for piece in 0.. {
         attach(&mut source, 1);
@@ -156,7 +156,7 @@ fn second_attach_of_same_boot_keeps_transfers() {
 fn answers_say_whether_a_snapshot_is_wanted() {
     let (mut host, _) = start();
     for wanted in [false, true, false] {
-        host.machine.wants_snapshot = wanted;
+        host.hosted.wants_snapshot = wanted;
         assert_eq!(apply(&mut host).wants_snapshot, wanted);
         assert_eq!(attach(&mut host, 1).wants_snapshot, wanted);
     }
@@ -173,12 +173,12 @@ fn begin_snapshot_syncs_the_state() {
 #[test]
 fn restore_can_be_retried_after_a_full_disk() {
     let (mut host, _) = start();
-    let begin = BeginRestore { boot: 1, applied_term: 1, applied_index: 1 };
-    host.machine.failing = "beginning a restore";
+    let begin = BeginRestore { boot: 1, applied_term: 1, applied_index: 1, level: None };
+    host.hosted.failing = "beginning a restore";
     let reason = "storage failed while beginning a restore: no storage space".to_owned();
     let refused = host.begin_restore(&begin).unwrap();
-    assert_eq!((refused, host.machine.abandoned), (Err(RestoreError::CannotStore { reason }), 1));
-    host.machine.failing = "";
+    assert_eq!((refused, host.hosted.abandoned), (Err(RestoreError::CannotStore { reason }), 1));
+    host.hosted.failing = "";
     assert!(host.begin_restore(&begin).unwrap().is_ok());
 }
 
@@ -187,8 +187,8 @@ fn failed_switch_does_not_delete_the_restored_state() {
     let (mut source, _) = start();
     let pieces = read_all(&pin(&mut source, Instant::now()));
     let (mut host, _) = start();
-    let finish = host.upload(source.machine.applied, &pieces).unwrap();
-    host.machine.failing = "finishing a restore";
+    let finish = host.upload(source.hosted.applied, &pieces).unwrap();
+    host.hosted.failing = "finishing a restore";
     assert!(host.finish_restore(&finish).is_err());
-    assert_eq!(host.machine.abandoned, 0);
+    assert_eq!(host.hosted.abandoned, 0);
 }

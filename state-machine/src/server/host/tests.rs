@@ -9,8 +9,8 @@ use protocol::machine::entries::{
     BatchError, EntryBatch, EntryBatchBuilder, EntryHeader, EntryKind,
 };
 use protocol::machine::{
-    BeginRestore, BeginSnapshot, FinishRestore, MAX_CHUNK_BYTES, Notice, ReadSnapshot,
-    RestoreError, SnapshotChunk, SnapshotError, SnapshotInfo, WriteRestore,
+    BeginRestore, BeginSnapshot, FinishRestore, MAX_CHUNK_BYTES, Notice, QueryError, ReadSnapshot,
+    Reads, RestoreError, SnapshotChunk, SnapshotError, SnapshotInfo, WriteRestore,
 };
 
 use super::*;
@@ -45,7 +45,7 @@ type Answer = (&'static str, Result<Applied, ApplyError>);
 
 fn applied(ticket: &'static str, first_index: u64, results: &[CommandResult]) -> Answer {
     let results = results.to_vec();
-    (ticket, Ok(Applied { first_index, results, durable_index: 0, wants_snapshot: false }))
+    (ticket, Ok(Applied { first_index, results, ..Applied::default() }))
 }
 
 fn gap(ticket: &'static str, expected: u64, got: u64) -> Answer {
@@ -53,7 +53,11 @@ fn gap(ticket: &'static str, expected: u64, got: u64) -> Answer {
 }
 
 fn ask(host: &TestHost, min_applied_index: u64) -> Result<CommandResult, QueryError> {
-    host.query(&Query { boot: 1, min_applied_index, query: Bytes::new() }).unwrap()
+    answer(host, &Reads { min_applied_index, ..Reads::one(1, "") })
+}
+
+fn answer(host: &TestHost, request: &Reads) -> Result<CommandResult, QueryError> {
+    host.read(request, || true).unwrap().map(|mut results| results.remove(0))
 }
 
 #[test]
@@ -196,11 +200,10 @@ fn invalid_batches_change_nothing() {
 
 #[test]
 fn only_the_owning_raft_may_attach() {
-    use AttachError::{Contract, Fenced, ForeignCluster, ForeignNode, NoNode};
+    use AttachError::{Fenced, ForeignCluster, ForeignNode, NoNode};
     let mut host = attached_host();
     host.attach(&attach(4)).unwrap().0.unwrap();
     let cases = [
-        (Attach { contract: 9, ..attach(5) }, Contract { ours: CONTRACT_VERSION, theirs: 9 }),
         (Attach { node: 0, ..attach(5) }, NoNode),
         (Attach { cluster: 1, ..attach(5) }, ForeignCluster { ours: CLUSTER, theirs: 1 }),
         (Attach { node: 1, ..attach(5) }, ForeignNode { ours: NODE, theirs: 1 }),
@@ -213,10 +216,19 @@ fn only_the_owning_raft_may_attach() {
 }
 
 #[test]
+fn only_the_attached_raft_gets_a_connection_beside() {
+    let host = attached_host();
+    assert_eq!(host.attach_beside(&attach(1)), Ok(()));
+    for stranger in [Attach { cluster: 1, ..attach(1) }, Attach { node: 1, ..attach(1) }] {
+        assert_eq!(host.attach_beside(&stranger), Err(AccessError::NotAttached));
+    }
+}
+
+#[test]
 fn attach_returns_the_applied_index() {
     let mut host = host_after(&["a", "b"]);
     let info = host.attach(&attach(2)).unwrap().0.unwrap();
-    assert_eq!((info.name.as_str(), info.contract), ("register", CONTRACT_VERSION));
+    assert_eq!(info.name, "register");
     assert_eq!((info.applied_term, info.applied_index, info.durable_index), (3, 2, 0));
 }
 
@@ -254,8 +266,8 @@ fn assert_every_call_gets(host: &mut TestHost, boot: u64, error: AccessError) {
     let apply = Apply { boot, ..batch(1, &["x"]) };
     let answer = host.apply(Instant::now(), &apply, "t").unwrap();
     assert_eq!(answer, [("t", Err(ApplyError::Access(error)))]);
-    let query = Query { boot, min_applied_index: 0, query: Bytes::new() };
-    assert_eq!(host.query(&query).unwrap(), Err(QueryError::Access(error)));
+    assert_eq!(self::answer(host, &Reads::one(boot, "")), Err(QueryError::Access(error)));
+    assert_eq!(host.attach_beside(&attach(boot)), Err(error));
     let notice = Notice::Leader { term: 1, leader: None, here: false };
     assert_eq!(host.notify(&Notify { boot, notice }).unwrap(), Err(error));
     let validate = Validate { boot, command: Bytes::new() };
@@ -270,7 +282,7 @@ fn assert_every_call_gets(host: &mut TestHost, boot: u64, error: AccessError) {
     assert_eq!(host.pinned_snapshot(now, &read).unwrap_err(), access);
 
     let access = RestoreError::Access(error);
-    let begin = BeginRestore { boot, applied_term: 1, applied_index: 1 };
+    let begin = BeginRestore { boot, applied_term: 1, applied_index: 1, level: None };
     assert_eq!(host.begin_restore(&begin).unwrap(), Err(access.clone()));
     let write = WriteRestore { boot, restore: 1, offset: 0, bytes: Bytes::new(), checksum: 0 };
     assert_eq!(host.write_restore(&write).unwrap(), Err(access.clone()));
@@ -303,11 +315,11 @@ fn query_beyond_the_applied_index_is_refused() {
 fn oversized_queries_and_answers_are_refused() {
     let mut host = attached_host();
     let giant = Bytes::from(vec![0; MAX_RESULT_BYTES + 1]);
-    let bytes = giant.len() as u64;
-    let query = Query { boot: 1, min_applied_index: 0, query: giant.clone() };
-    assert_eq!(host.query(&query).unwrap(), Err(QueryError::TooLarge { bytes }));
+    let reason = "query or answer has 2097153 bytes, more than the limit of 2097152";
+    let refused = Ok(CommandResult::Refused(reason.into()));
+    assert_eq!(answer(&host, &Reads::one(1, giant.clone())), refused);
     restore(&mut host, &giant).unwrap();
-    assert_eq!(ask(&host, 0), Err(QueryError::TooLarge { bytes }));
+    assert_eq!(ask(&host, 0), refused);
 }
 
 /// Pins the state. Boot 1 must be attached.
@@ -347,9 +359,9 @@ fn snapshot(host: &mut TestHost) -> (LogId, Vec<Vec<u8>>) {
 /// Restores a state that has `value` at index 1.
 fn restore(host: &mut TestHost, value: &Bytes) -> Result<Info, RestoreError> {
     let mut source = attached_host();
-    source.machine.begin_restore().unwrap();
-    source.machine.write_restore(value).unwrap();
-    source.machine.finish_restore(LogId { term: 3, index: 1 }).unwrap();
+    source.hosted.begin_restore().unwrap();
+    source.hosted.write_restore(value).unwrap();
+    source.hosted.finish_restore(LogId { term: 3, index: 1 }).unwrap();
     let (at, pieces) = snapshot(&mut source);
     host.load(at, &pieces)
 }
@@ -404,7 +416,7 @@ fn repeated_restore_piece_is_ignored() {
     restore(&mut source, &Bytes::from(vec![7; MAX_CHUNK_BYTES])).unwrap();
     let (at, pieces) = snapshot(&mut source);
     let mut host = attached_host();
-    let begin = BeginRestore { boot: 1, applied_term: 3, applied_index: at.index };
+    let begin = BeginRestore { boot: 1, applied_term: 3, applied_index: at.index, level: None };
     let restore = host.begin_restore(&begin).unwrap().unwrap().restore;
     let (bytes, checksum) = (Bytes::from(pieces[0].clone()), crc32c::crc32c(&pieces[0]));
     let first = WriteRestore { boot: 1, restore, offset: 0, bytes, checksum };

@@ -79,7 +79,7 @@ fn search_for_old_times_gets_the_time_of_a_migration() {
         first_index: index,
         last_index: index,
         last_term: 1,
-        level: level::KNOWN.into(),
+        level: level::KNOWN,
         writes: Vec::new(),
     };
 

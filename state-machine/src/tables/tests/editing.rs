@@ -54,7 +54,7 @@ impl Pair {
             first_index: index,
             last_index: index,
             last_term: 1,
-            level: level::KNOWN.into(),
+            level: level::KNOWN,
             writes,
         };
         for node in [&mut self.leader, &mut self.copy] {

@@ -2,7 +2,7 @@
 
 use prost::Message;
 use protocol::tables::functions::{Function, Functions, Kind};
-use protocol::tables::live::{Reading, WATCHED, WORKFLOWS};
+use protocol::tables::live::{Reading, WORKFLOWS};
 
 use super::running_once::{commit, commit_on_all, copy, run};
 use super::*;
@@ -41,10 +41,10 @@ fn shop() -> [Node; 2] {
 }
 
 fn watch(node: &Node, rules: &dyn Rules, ask: &Value) -> Reading {
-    let query = format!("{WATCHED}{}", call(json!([ask])));
+    let query = TablesQuery { is_watched: true, ..TablesQuery::new(call(json!([ask])), 0) };
     let mut reader = Reader::new(Arc::clone(node.tables.database()), 0);
-    let answer = reader.answer((rules, &declaration(&[])), query.as_bytes(), 0, Instant::now());
-    let CommandResult::Done(reading) = answer.unwrap() else { panic!("{ask} has failed") };
+    let answer = reader.answer((rules, &declaration(&[])), &query, Instant::now());
+    let CommandResult::Done(reading) = answer.unwrap().unwrap() else { panic!("{ask} has failed") };
     Reading::decode(reading).unwrap()
 }
 

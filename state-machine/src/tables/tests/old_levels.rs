@@ -38,7 +38,7 @@ fn logged(node: &mut Node, head: Writes, write: impl FnOnce(&Sql)) -> Ran {
     node.tables.undo().unwrap();
 
     let writes = Writes { time_ms: NOON_MS, statements, ..head };
-    let run = orders::Run::new(index, CommandResult::Skipped, writes.encode_to_vec().into());
+    let run = execution::Run::new(index, CommandResult::Skipped, writes.encode_to_vec().into());
     Ran { last_index: index, runs: vec![run], ..Ran::default() }
 }
 

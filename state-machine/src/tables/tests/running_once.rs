@@ -44,7 +44,7 @@ fn commit_with(node: &mut Node, ran: &Ran, may_differ: bool) -> Option<u64> {
         first_index,
         last_index,
         last_term: 1,
-        level: node.tables.level.into(),
+        level: node.tables.level,
         writes: writes.collect(),
     };
     node.tables.repeat(&repetition).unwrap().differs_at

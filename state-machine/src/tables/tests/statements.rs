@@ -321,8 +321,9 @@ fn schedule_with_a_flaw_is_refused_unless_its_cluster_runs_it() {
 
         node.serve(Arc::clone(&declaration)).unwrap();
         let mut reader = Reader::new(Arc::clone(node.database()), 0);
-        let query = WARNINGS_QUERY.as_bytes();
-        let warnings = reader.answer((&Idle, &declaration), query, 0, Instant::now()).unwrap();
+        let query = TablesQuery::new(WARNINGS_QUERY, 0);
+        let warnings =
+            reader.answer((&Idle, &declaration), &query, Instant::now()).unwrap().unwrap();
         assert!(text(&warnings).contains(error));
         let mut event = Event::default();
         event.plan = node.timers(&Selection::default()).unwrap().plans.pop();

@@ -95,7 +95,9 @@ fn hold_query(node: &Node) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
     let mut reader = Reader::new(Arc::clone(node.tables.database()), 0);
     let declaration = Arc::clone(&node.tables.declaration);
     std::thread::spawn(move || {
-        reader.answer((&Held(begins, ends), &declaration), b"run {}", 0, Instant::now()).unwrap();
+        let (program, query) =
+            ((&Held(begins, ends) as &dyn Rules, &*declaration), TablesQuery::new("run {}", 0));
+        let _outcome = reader.answer(program, &query, Instant::now()).unwrap();
     });
     (has_begun, end)
 }

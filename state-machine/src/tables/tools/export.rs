@@ -1,7 +1,6 @@
 //! An *export* is a plain file of SQLite with the program's tables and `outrigger_migrations`. It is made from
 //! the tables in a snapshot, and a test can begin with it.
 
-use std::fmt::Write;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -72,8 +71,7 @@ pub fn export(body: &Path, to: &Path) -> Result<(), ExportError> {
     migrations::forget_texts(&sql)?;
     searches::forget_deleted(&sql)?;
     // It copies only rows, so no free page comes along. The new pages have no room for checksums.
-    let mut uri = "file:".to_owned();
-    to.as_os_str().as_encoded_bytes().iter().for_each(|byte| _ = write!(uri, "%{byte:02x}"));
+    let uri = checked_pages::uri(to);
     vacuum::in_steps(sql, &(uri + "?vfs=unix&reserve=0"), File::open(to)?.into(), File::sync_data)?;
     Ok(Connection::open(to)?.execute_batch("PRAGMA user_version = 0; PRAGMA application_id = 0")?)
 }

@@ -259,7 +259,9 @@ fn discarded_state_is_not_used_again() {
 
         host.discard(&Discard { boot: 1, reason: "it differs".to_owned() }).unwrap().unwrap();
         let error = host.attach(&attach(1)).unwrap().0.unwrap_err();
-        let AttachError::NotRunning { reason, .. } = error else { panic!("{error}") };
+        let AttachError::NotRunning(failure::Failure { reason, .. }) = error else {
+            panic!("{error}")
+        };
         assert!(reason.starts_with("it differs"), "{reason}");
         script.lock().unwrap().elapsed += Duration::from_secs(1);
         let applied = host.attach(&attach(1)).unwrap().0.map(|info| info.applied_index);
@@ -401,7 +403,7 @@ fn event_is_never_blamed_like_a_command() {
     let Fixture { mut program, .. } = started(json!({"can": ["events"]}));
     let event = Event::outcome("1-0", Err(String::new()));
     let reason = program.apply(&[Entry::with_event(&event, 5)]).unwrap_err().to_string();
-    assert!(!failure::blames_command(&reason) && reason.contains("KeyError"), "{reason}");
+    assert!(!program.instance.blames_command() && reason.contains("KeyError"), "{reason}");
 }
 
 /// Found by review.

@@ -196,7 +196,7 @@ fn host_lists_effects_and_does_not_repeat_one_that_has_succeeded() {
 fn replayed(log: &[Entry]) -> (Host<InMemory<Steps>, ()>, usize) {
     let (mut host, mut entries) =
         (attached(InMemory::new(Steps::default())), EntryBatchBuilder::new());
-    entries.mark_keeping();
+    entries.keep_failed_work();
     for entry in log {
         entries.push(&entry.header, &entry.command);
     }
@@ -218,7 +218,7 @@ fn listed(machine: &InMemory<Steps>) -> Listing {
 fn timers_that_panic_are_kept_after_one_rebuild_and_the_command_after_them_is_applied() {
     let setup = Entry::with_command(["in 0 needs key"; 11].join(","));
     let (host, rebuilds) = replayed(&[setup, Entry::with_command("a,in 9 b")]);
-    let (machine, listing) = (host.machine(), listed(host.machine()));
+    let (machine, listing) = (host.hosted(), listed(host.hosted()));
     assert_eq!((rebuilds, &machine.state.0[..]), (1, &["a@0".to_owned()][..]));
     let waiting: Vec<_> = listing.waiting.iter().map(|it| &*it.id).collect();
     assert_eq!((listing.failed_count, waiting), (10, vec!["1-10", "2-0"]));
