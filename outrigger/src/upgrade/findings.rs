@@ -9,17 +9,17 @@ use bytes::Bytes;
 use protocol::level::Level;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
-use protocol::tables::deeds::Deeds;
 use protocol::tables::execution::Cause;
 use protocol::tables::functions::{Counts, Kind};
 use protocol::tables::inspection::Unfit;
+use protocol::tables::recorded_changes::RecordedChanges;
 use protocol::tables::{Invocation, Refusal, UNKNOWN_NAME};
 use state_machine::tables::Logged;
 
 use super::comparison::{Comparison, Failure};
-use super::deeds::OtherDeeds;
 use super::differences::one_line;
 use super::objection::Objection;
+use super::recorded_changes::OtherChanges;
 use super::trial::Trial;
 use super::waiting;
 use crate::os::output::print;
@@ -42,7 +42,7 @@ pub(super) struct Subject<'a> {
 struct Outcome {
     result: CommandResult,
     logged: Logged,
-    deeds: Option<Deeds>,
+    recorded_changes: Option<RecordedChanges>,
     /// Of its command, or of a timer, an outcome or a workflow.
     failure: Option<String>,
     /// Whether that is the failure of its migrations.
@@ -54,7 +54,7 @@ impl Outcome {
         let failed = |why, is_unmigrated| Self {
             result: CommandResult::Skipped,
             logged: Logged::default(),
-            deeds: None,
+            recorded_changes: None,
             failure: Some(why),
             is_unmigrated,
         };
@@ -63,16 +63,23 @@ impl Outcome {
             Err(error) => return failed(error.to_string(), false),
         };
 
-        let deeds = ran.deeds.take().and_then(|json| serde_json::from_str(&json).ok());
+        let recorded_changes =
+            ran.recorded_changes.take().and_then(|json| serde_json::from_str(&json).ok());
         match ran.into_run() {
             Ok(run) => {
                 let logged = Logged::of(&run.writes);
                 let failure = run.failure().or_else(|| logged.failures.first().cloned());
-                Self { result: run.result(), logged, deeds, failure, is_unmigrated: false }
+                Self {
+                    result: run.result(),
+                    logged,
+                    recorded_changes,
+                    failure,
+                    is_unmigrated: false,
+                }
             }
-            Err(setback) => {
-                let is_unmigrated = setback.cause() == Cause::Migrations;
-                failed(setback.reason, is_unmigrated)
+            Err(aborted_run) => {
+                let is_unmigrated = aborted_run.cause() == Cause::Migrations;
+                failed(aborted_run.reason, is_unmigrated)
             }
         }
     }
@@ -96,7 +103,7 @@ pub(super) struct Findings {
     pub(super) unmigrated: Option<String>,
     /// The commands at which the old version fails slowly. Events have no name.
     hanging: BTreeSet<String>,
-    pub(super) deeds: OtherDeeds,
+    pub(super) recorded_changes: OtherChanges,
     calls: BTreeMap<String, Calls>,
     /// The kinds of refusals in whose place the new version gives another, and that one.
     replaced: BTreeMap<String, String>,
@@ -112,7 +119,7 @@ impl Findings {
             comparison: Comparison::new(limit),
             unmigrated: None,
             hanging: BTreeSet::new(),
-            deeds: OtherDeeds::default(),
+            recorded_changes: OtherChanges::default(),
             calls: BTreeMap::new(),
             replaced: BTreeMap::new(),
             kinds: BTreeSet::new(),
@@ -172,8 +179,8 @@ impl Findings {
         let extra = new_began.elapsed().saturating_sub(2 * (new_began - began));
         let migrations = second.logged.migrations.take().map(|it| (it, extra));
         // What the old version does differently in two runs does not count. It sees the clock change, too.
-        let is_same = (&first.result, &first.deeds, &first.failure)
-            == (&second.result, &second.deeds, &second.failure);
+        let is_same = (&first.result, &first.recorded_changes, &first.failure)
+            == (&second.result, &second.recorded_changes, &second.failure);
         let again = if is_same { None } else { Some(Outcome::of(old, subject).await) };
         let again = again.as_ref().unwrap_or(&first);
         self.spend(new_began.elapsed());
@@ -190,19 +197,19 @@ impl Findings {
             }
             _ => {
                 if let [Some(old), Some(again), Some(new)] =
-                    [&first, again, &second].map(|it| it.deeds.as_ref())
+                    [&first, again, &second].map(|it| it.recorded_changes.as_ref())
                 {
                     let what = if is_command {
                         &entry.command[..]
                     } else {
                         b"a timer, an outcome or a workflow"
                     };
-                    self.deeds.add(logged_at, what, [old, again, new]);
+                    self.recorded_changes.add(logged_at, what, [old, again, new]);
                 } else if [&first, &second]
                     .iter()
                     .all(|it| matches!(it.result, CommandResult::Done(_)))
                 {
-                    self.deeds.unknown += 1;
+                    self.recorded_changes.unknown += 1;
                 }
                 // The new version may be the repair for this very command.
                 if is_command
@@ -226,8 +233,8 @@ impl Findings {
         subject: &Subject<'_>,
     ) {
         let (old, new) = tokio::join!(Outcome::of(old, subject), Outcome::of(new, subject));
-        if let Some((old, new)) = old.deeds.zip(new.deeds) {
-            self.deeds.note_schedules(&old, &new);
+        if let Some((old, new)) = old.recorded_changes.zip(new.recorded_changes) {
+            self.recorded_changes.note_schedules(&old, &new);
         }
     }
 
@@ -329,7 +336,7 @@ fn is_of_interface(refusal: &Refusal) -> bool {
 impl fmt::Display for Findings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.comparison.fmt(f)?;
-        self.deeds.fmt(f)
+        self.recorded_changes.fmt(f)
     }
 }
 

@@ -6,10 +6,10 @@
 //! | [`history`], [`trial`], [`comparison`] | old commands; a version that runs them; both versions side by side |
 //! | [`dry_run`], [`findings`] | the same for tables, on the data that each command has met; what it has found, and has not tried |
 //! | [`differences`], [`waiting`] | groups the answers that differ; tries the timers and effects that wait |
-//! | [`deeds`] | the same for the rows, timers, effects and workflows that differ |
+//! | [`recorded_changes`] | the same for the rows, timers, effects and workflows that differ |
 //! | [`commits`] | whether a version is an old one: by its migrations, and by its commit |
 //! | [`admission`], [`objection`] | why a trial ends an upgrade; `--force` |
-//! | [`proof`] | replays the workflows that wait with the new version |
+//! | [`replay_check`] | replays the workflows that wait with the new version |
 //! | [`probe`] | `upgrade --check`, which an orchestrator runs after a start |
 //! | [`switch`] | offers a version, and waits until the cluster runs it |
 //! | [`deployed`] | the dry run and the switch as two steps, for `deploy` |
@@ -23,7 +23,6 @@ mod admission;
 pub(crate) mod check;
 pub(crate) mod commits;
 mod comparison;
-mod deeds;
 pub(crate) mod deployed;
 mod differences;
 mod dry_run;
@@ -34,7 +33,8 @@ pub(crate) mod new_release;
 pub(crate) mod nodes;
 mod objection;
 mod probe;
-mod proof;
+mod recorded_changes;
+mod replay_check;
 mod restart;
 mod snapshot;
 mod switch;
@@ -177,7 +177,7 @@ impl Upgrade {
             Some(change) => {
                 print(&unchanged(change.old));
                 if self.dry_run {
-                    proof::show_old_ways(&found.description, &change).await;
+                    replay_check::show_old_ways(&found.description, &change).await;
                 }
             }
             None if self.dry_run => {

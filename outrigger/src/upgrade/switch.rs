@@ -51,7 +51,7 @@ pub(super) async fn run(
     let mut late = BTreeSet::new();
     let has_tables =
         change.nodes.iter().any(|it| bytes_of_tables(&it.description.directory).is_some());
-    // A version answers a query only after its migrations. They can still fail, and so can the proof of its workflows.
+    // A version answers a query only after its migrations. They can still fail, and so can the replay check of its workflows.
     let (mut is_migrated, mut query) = (!has_tables, JoinSet::new());
     loop {
         is_migrated |= query.try_join_next().is_some_and(|it| it.unwrap_or(false));
@@ -74,7 +74,7 @@ pub(super) async fn run(
             let client = Client::new(cluster.client_options());
             query.spawn(async move {
                 client.query(SIZE_QUERY.into()).await.is_ok()
-                    && super::proof::has_passed_switch(&client, new).await
+                    && super::replay_check::has_passed_switch(&client, new).await
             });
         } else if wait.is_over(&nodes) && is_migrated {
             let back = (old != new).then(|| format!(" To go back to {old}: {way_back}"));

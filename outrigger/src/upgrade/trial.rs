@@ -22,7 +22,7 @@ use protocol::machine::{
 use protocol::tables::execution::{Ran, Repetition, Run, RunRequest};
 use protocol::tables::functions::Functions;
 use protocol::tables::inspection::Inspection;
-use protocol::tables::proof::Proof;
+use protocol::tables::replay_check::ReplayCheck;
 use protocol::wire::{Connection, Endpoint, Json, MAX_DEADLINE};
 use raft::consensus::LogId;
 use raft::snapshots::storage::SnapshotReader;
@@ -132,14 +132,14 @@ impl Trial {
     }
 
     /// Replays all workflows that wait. The state stays as it is.
-    pub(super) async fn prove(&self) -> Result<Proof> {
-        let mut proof = Proof::default();
-        while !proof.is_complete {
-            proof = self
-                .call(self.machine.client.replay_workflows(within(APPLY_LIMIT), BOOT, proof))
+    pub(super) async fn prove(&self) -> Result<ReplayCheck> {
+        let mut replay_check = ReplayCheck::default();
+        while !replay_check.is_complete {
+            replay_check = self
+                .call(self.machine.client.replay_workflows(within(APPLY_LIMIT), BOOT, replay_check))
                 .await?;
         }
-        Ok(proof)
+        Ok(replay_check)
     }
 
     /// Loads a state whose last entry is `last`.
@@ -241,7 +241,7 @@ impl Trial {
         caller: Option<&str>,
         level: Level,
     ) -> Result<Ran> {
-        let batch = RunRequest { wants_deeds: true, ..batch_of(index, entry, caller, level) };
+        let batch = RunRequest { records_changes: true, ..batch_of(index, entry, caller, level) };
         let ran = self.run_batch(batch).await?;
         self.restart().await?;
         Ok(ran)
@@ -251,10 +251,10 @@ impl Trial {
     pub(super) async fn commit(&self, index: u64, event: &Entry, level: Level) -> Result<Run> {
         match self.run_batch(batch_of(index, event, None, level)).await?.into_run() {
             Ok(run) => self.repeat(run.repetition(event.header.term, level)).await.map(|()| run),
-            Err(setback) => {
-                // If the program does not start again, the setback is still the cause.
+            Err(aborted_run) => {
+                // If the program does not start again, the aborted run is still the cause.
                 drop(self.restart().await);
-                bail!(setback.reason)
+                bail!(aborted_run.reason)
             }
         }
     }

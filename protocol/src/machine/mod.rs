@@ -56,7 +56,7 @@ use crate::tables::execution::{FailedMigration, Ran, Repeated, Repetition, RunRe
 use crate::tables::functions::Functions;
 use crate::tables::inspection::Inspection;
 use crate::tables::live::Written;
-use crate::tables::proof::Proof;
+use crate::tables::replay_check::ReplayCheck;
 use crate::wire::{
     self, ConnectError, Connection, Endpoint, Hello, HelloRefusal, Io, Json, ServeError, Service,
 };
@@ -186,7 +186,7 @@ pub trait StateMachineService {
     async fn inspect_work(boot: u64) -> Result<Option<Inspection>, TablesError>;
 
     /// Replays some more of the workflows that wait. It goes on from an earlier answer, so that no call takes long.
-    async fn replay_workflows(boot: u64, so_far: Proof) -> Result<Proof, TablesError>;
+    async fn replay_workflows(boot: u64, so_far: ReplayCheck) -> Result<ReplayCheck, TablesError>;
 }
 
 /// Connects to a state machine. Call [`attach`](StateMachineService::attach) next.

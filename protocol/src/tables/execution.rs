@@ -40,19 +40,19 @@ pub struct RunRequest {
     /// With their level and their callers.
     pub entries: EntryBatch,
     /// The runs that have had their last try. They fail without the program.
-    pub given_up: Vec<Setback>,
+    pub given_up: Vec<AbortedRun>,
     /// No further entry begins after this time, because the results of the first ones would wait for it.
     pub budget_ms: u64,
     /// The functions that must not be called.
     pub paused: Vec<String>,
-    /// Whether the version has come by a rollback, so that no proof may refuse it.
+    /// Whether the version has come by a rollback, so that no replay check may refuse it.
     pub is_rolled_back: bool,
     /// All pauses, which prove that the effects that were queued since have not been tried.
     pub pauses: Vec<PausedSince>,
     /// Whether effects are held after a restore.
     pub holds_effects: bool,
-    /// For a dry run of one entry: whether the answer has its [deeds](super::deeds).
-    pub wants_deeds: bool,
+    /// For a dry run of one entry: whether the answer has its [recorded changes](super::recorded_changes).
+    pub records_changes: bool,
 }
 
 /// A pause that the log has.
@@ -75,10 +75,10 @@ pub struct Ran {
     pub runs: Vec<Run>,
     /// Why the next entry has no result.
     #[prost(message, optional, tag = 3)]
-    pub setback: Option<Setback>,
+    pub aborted_run: Option<AbortedRun>,
     /// As JSON, if the batch wants them. No log has them.
     #[prost(string, optional, tag = 15)]
-    pub deeds: Option<String>,
+    pub recorded_changes: Option<String>,
 }
 
 /// The result of one entry, and all that it has written.
@@ -99,7 +99,7 @@ pub struct Run {
 
 /// A run that has ended without a result. It gets one more try.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
-pub struct Setback {
+pub struct AbortedRun {
     /// Its entry.
     #[prost(uint64, tag = 1)]
     pub entry: u64,
@@ -114,7 +114,7 @@ pub struct Setback {
     pub reason: String,
 }
 
-/// What is to blame for a [`Setback`].
+/// What is to blame for an [`AbortedRun`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 #[repr(i32)]
 pub enum Cause {
@@ -220,12 +220,12 @@ impl Ran {
     ///
     /// # Errors
     /// The entry has no result. Without a log, it gets no second try.
-    pub fn into_run(mut self) -> Result<Run, Setback> {
-        if let Some(setback) = self.setback {
-            return Err(setback);
+    pub fn into_run(mut self) -> Result<Run, AbortedRun> {
+        if let Some(aborted_run) = self.aborted_run {
+            return Err(aborted_run);
         }
         let reason = || "it has not run".to_owned();
-        self.runs.pop().ok_or_else(|| Setback { reason: reason(), ..Setback::default() })
+        self.runs.pop().ok_or_else(|| AbortedRun { reason: reason(), ..AbortedRun::default() })
     }
 }
 

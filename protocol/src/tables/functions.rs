@@ -56,7 +56,7 @@ pub struct LongWorkflow {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[allow(missing_docs, reason = "they are the words of the manual")]
-pub enum Duty {
+pub enum WorkerRole {
     #[default]
     Commands,
     Queries,
@@ -73,12 +73,13 @@ pub enum Leak {
     Files,
 }
 
-/// How often the processes with one duty were replaced for one leak.
+/// How often the processes with one role were replaced for one leak.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Replacements {
     /// Of the processes.
-    pub duty: Duty,
+    #[serde(rename = "duty")]
+    pub role: WorkerRole,
     /// Why they were replaced.
     pub leak: Leak,
     /// Since `state-machine` has started.
@@ -234,7 +235,7 @@ impl Kind {
     }
 }
 
-impl Duty {
+impl WorkerRole {
     /// Returns the word for metrics and logs.
     pub fn word(self) -> &'static str {
         ["commands", "queries", "effects"][self as usize]
@@ -268,9 +269,9 @@ impl Replacements {
             }
         };
         let leak = self.leak.word();
-        let duty = self.duty.word();
+        let role = self.role.word();
         format!(
-            "the program leaks {leak}, so its process for {duty} must be replaced again and again. {advice}"
+            "the program leaks {leak}, so its process for {role} must be replaced again and again. {advice}"
         )
     }
 }

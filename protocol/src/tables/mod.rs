@@ -16,10 +16,9 @@
 //! | [`edits`], [`brakes`], [`lineage`] | the entries of operators: changes of rows, pauses and rollbacks, and the fence |
 //! | [`queues`], [`later_effects`] | effects that wait, and those that a restore has lost |
 //! | [`live`], [`functions`] | what watchers and monitors learn |
-//! | [`deeds`], [`inspection`], [`proof`] | what a dry run finds out about a new version |
+//! | [`recorded_changes`], [`inspection`], [`replay_check`] | what a dry run finds out about a new version |
 
 pub mod brakes;
-pub mod deeds;
 pub mod edits;
 pub mod execution;
 pub mod functions;
@@ -27,9 +26,10 @@ pub mod inspection;
 pub mod later_effects;
 pub mod lineage;
 pub mod live;
-pub mod proof;
 pub mod queues;
+pub mod recorded_changes;
 pub mod rejection;
+pub mod replay_check;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

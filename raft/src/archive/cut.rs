@@ -160,7 +160,7 @@ mod tests {
             let ran = Ran {
                 last_index: indexes[indexes.len() - 1],
                 runs: runs.collect(),
-                setback: None,
+                aborted_run: None,
                 deeds: None,
             };
             ResultPart::payloads(Index(4), ran).remove(0)

@@ -6,7 +6,7 @@
 
 use bytes::{Bytes, BytesMut};
 use prost::Message;
-use protocol::tables::execution::{Ran, Run, Setback};
+use protocol::tables::execution::{AbortedRun, Ran, Run};
 
 use super::{parts, put_head};
 use crate::consensus::Index;
@@ -21,7 +21,7 @@ pub struct ResultPart {
     /// The leader knew the log up to this entry when the program began to run.
     #[prost(uint64, tag = 1)]
     pub seen: u64,
-    /// The result covers all entries up to this one. 0 if it has only a setback.
+    /// The result covers all entries up to this one. 0 if it has only an aborted run.
     #[prost(uint64, tag = 2)]
     pub last: u64,
     /// The place of this part in its result, from 0.
@@ -32,7 +32,7 @@ pub struct ResultPart {
     pub has_more: bool,
     /// Why the entry after `last` has no result. Only in the last part.
     #[prost(message, optional, tag = 5)]
-    pub setback: Option<Setback>,
+    pub aborted_run: Option<AbortedRun>,
     /// The next bytes of the encoded runs.
     #[prost(bytes = "bytes", tag = 6)]
     runs: Bytes,
@@ -46,15 +46,18 @@ struct Runs {
 
 impl ResultPart {
     /// Returns the payloads of the entries for a result. They have no time.
-    pub(crate) fn payloads(seen: Index, Ran { last_index, runs, setback, .. }: Ran) -> Vec<Bytes> {
-        let last = if runs.is_empty() && setback.is_some() { 0 } else { last_index };
+    pub(crate) fn payloads(
+        seen: Index,
+        Ran { last_index, runs, aborted_run, .. }: Ran,
+    ) -> Vec<Bytes> {
+        let last = if runs.is_empty() && aborted_run.is_some() { 0 } else { last_index };
         let (mut rest, mut payloads) =
             (Bytes::from(Runs { all: runs }.encode_to_vec()), Vec::new());
         for number in 0.. {
             let runs = rest.split_to(rest.len().min(PART_BYTES));
             let has_more = !rest.is_empty();
-            let setback = setback.clone().filter(|_| !has_more);
-            let part = Self { seen: seen.0, last, number, has_more, setback, runs };
+            let aborted_run = aborted_run.clone().filter(|_| !has_more);
+            let part = Self { seen: seen.0, last, number, has_more, aborted_run, runs };
             let mut payload = BytesMut::with_capacity(super::HEADER_BYTES + part.encoded_len());
             put_head(&mut payload, KIND, [0; 4], None);
             part.encode(&mut payload).expect("the buffer grows");
@@ -75,13 +78,13 @@ impl ResultPart {
     /// Says what it is, for operators. Results and writes can be secret, so it shows none.
     pub(crate) fn words(&self) -> String {
         let results = format!("results and writes up to entry {}", self.last);
-        match &self.setback {
+        match &self.aborted_run {
             _ if self.has_more => format!("part {} of the {results}", self.number + 1),
             None => results,
-            Some(Setback { entry, reason, .. }) if self.last == 0 => {
+            Some(AbortedRun { entry, reason, .. }) if self.last == 0 => {
                 format!("entry {entry} has no result yet: {reason}")
             }
-            Some(Setback { entry, reason, .. }) => {
+            Some(AbortedRun { entry, reason, .. }) => {
                 format!("{results}; entry {entry} has no result yet: {reason}")
             }
         }
@@ -118,7 +121,7 @@ mod tests {
 
     fn parts_of(index: u64, bytes: usize) -> (Vec<Run>, Vec<ResultPart>) {
         let runs = vec![Run::new(index, CommandResult::Done("r".into()), vec![7; bytes].into())];
-        let ran = Ran { last_index: index, runs: runs.clone(), setback: None, deeds: None };
+        let ran = Ran { last_index: index, runs: runs.clone(), aborted_run: None, deeds: None };
         let payloads = ResultPart::payloads(Index(9), ran);
         for payload in &payloads {
             assert_eq!((Command::decode(payload), Tagged::decode(payload)), (None, None));
@@ -135,10 +138,10 @@ mod tests {
             Run::new(3, CommandResult::Done("r".into()), vec![7].into()),
             Run::new(4, CommandResult::Refused("n".into()), Bytes::new()),
         ];
-        let setback =
-            Some(Setback { entry: 5, work: Some("w".into()), cause: 1, reason: "x".into() });
+        let aborted_run =
+            Some(AbortedRun { entry: 5, work: Some("w".into()), cause: 1, reason: "x".into() });
         let payloads =
-            ResultPart::payloads(Index(9), Ran { last_index: 4, runs, setback, deeds: None });
+            ResultPart::payloads(Index(9), Ran { last_index: 4, runs, aborted_run, deeds: None });
         assert_eq!(protocol::hex::to_hex(&payloads.concat()), recorded);
     }
 

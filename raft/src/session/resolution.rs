@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use protocol::machine::versions::Version;
 use protocol::tables::brakes::{Brakes, Pause};
 use protocol::tables::edits::Edit;
-use protocol::tables::execution::{Cause, Setback};
+use protocol::tables::execution::{AbortedRun, Cause};
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Command, ResultPart};
@@ -31,7 +31,7 @@ pub(crate) struct Resolution {
     changed_at: Index,
     /// The last parts of the results that do not count. A replay must pass them by, too.
     void: BTreeSet<Index>,
-    /// The setbacks of the entries after `resolved`.
+    /// The aborted runs of the entries after `resolved`.
     notes: Vec<Note>,
     /// Why the migrations of the newest version fail.
     pub(crate) unfit: Option<String>,
@@ -49,7 +49,7 @@ struct Note {
     entry: Index,
     work: Option<String>,
     reason: String,
-    /// Whether this run has had a second setback.
+    /// Whether this run was aborted twice.
     is_given_up: bool,
 }
 
@@ -81,14 +81,14 @@ impl Resolution {
         (self.changed_at, self.unfit) = (index, None);
         self.resolved = self.resolved.max(Index(part.last));
         self.notes.retain(|note| note.entry > self.resolved);
-        let Some(setback) = &part.setback else { return };
-        let Setback { entry, work, reason, .. } = setback.clone();
-        if setback.cause() == Cause::Migrations {
+        let Some(aborted_run) = &part.aborted_run else { return };
+        let AbortedRun { entry, work, reason, .. } = aborted_run.clone();
+        if aborted_run.cause() == Cause::Migrations {
             self.unfit = Some(reason);
             // The nodes go back to the version that was taken back, because this one cannot run any entry.
             let has_come_back = std::mem::take(&mut self.brakes.is_rolled_back);
             self.brakes.barred.pop_if(|_| has_come_back);
-        } else if let Some(note) = self.notes.iter_mut().find(|note| note.is_of(setback)) {
+        } else if let Some(note) = self.notes.iter_mut().find(|note| note.is_of(aborted_run)) {
             (note.reason, note.is_given_up) = (reason, true);
         } else {
             self.notes.push(Note { entry: Index(entry), work, reason, is_given_up: false });
@@ -141,20 +141,20 @@ impl Resolution {
         last.0.saturating_sub(self.resolved.max(applied).0) > MAX_WAITING_ENTRIES
     }
 
-    /// Whether the log has an earlier setback of the same run.
-    pub(crate) fn has_noted(&self, setback: &Setback) -> bool {
-        self.notes.iter().any(|note| note.is_of(setback))
+    /// Whether the log says that the same run was aborted before.
+    pub(crate) fn has_noted(&self, aborted_run: &AbortedRun) -> bool {
+        self.notes.iter().any(|note| note.is_of(aborted_run))
     }
 
     /// Returns the runs that have had their last try.
-    pub(crate) fn given_up(&self) -> Vec<Setback> {
-        let setback = |Note { entry, work, reason, .. }| Setback {
+    pub(crate) fn given_up(&self) -> Vec<AbortedRun> {
+        let aborted_run = |Note { entry, work, reason, .. }| AbortedRun {
             entry: entry.0,
             work,
             reason,
-            ..Setback::default()
+            ..AbortedRun::default()
         };
-        self.notes.iter().filter(|note| note.is_given_up).cloned().map(setback).collect()
+        self.notes.iter().filter(|note| note.is_given_up).cloned().map(aborted_run).collect()
     }
 
     pub(super) fn compacted(&mut self, base: Index) {
@@ -183,8 +183,8 @@ impl Resolution {
 }
 
 impl Note {
-    fn is_of(&self, setback: &Setback) -> bool {
-        (self.entry.0, &self.work) == (setback.entry, &setback.work)
+    fn is_of(&self, aborted_run: &AbortedRun) -> bool {
+        (self.entry.0, &self.work) == (aborted_run.entry, &aborted_run.work)
     }
 }
 
@@ -201,7 +201,7 @@ mod tests {
     }
 
     fn up_to(last_index: u64) -> Ran {
-        Ran { last_index, runs: vec![Run::default()], setback: None, deeds: None }
+        Ran { last_index, runs: vec![Run::default()], aborted_run: None, deeds: None }
     }
 
     #[test]
@@ -235,8 +235,10 @@ mod tests {
     #[test]
     fn switch_claims_the_entries_without_a_result_and_gives_them_new_tries() {
         let mut resolution = Resolution::begin(Index(1));
-        let death =
-            || Ran { setback: Some(Setback { entry: 2, ..Setback::default() }), ..Ran::default() };
+        let death = || Ran {
+            aborted_run: Some(AbortedRun { entry: 2, ..AbortedRun::default() }),
+            ..Ran::default()
+        };
         let given_up = [3, 4].map(|at| {
             fold(&mut resolution, at, at - 1, death());
             resolution.given_up().len()

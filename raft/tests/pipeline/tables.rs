@@ -5,7 +5,7 @@ use protocol::client::Outcome;
 use protocol::level::{KNOWN, Level};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryBatch;
-use protocol::tables::execution::{Answer, Batch, Cause, Order, Ran, Repeated, Run, Setback};
+use protocol::tables::execution::{AbortedRun, Answer, Batch, Cause, Order, Ran, Repeated, Run};
 use raft::command::Kind;
 use raft::consensus::{Index, LogId, NodeId, Restored, Term};
 use raft::pipeline::SubmitOutcome;
@@ -60,7 +60,7 @@ impl Tables {
                 if self.dies {
                     let (cause, reason) = (Cause::Machine.into(), "it has died".to_owned());
                     return Ran {
-                        setback: Some(Setback { entry: index, work: None, cause, reason }),
+                        aborted_run: Some(AbortedRun { entry: index, work: None, cause, reason }),
                         ..ran
                     };
                 }

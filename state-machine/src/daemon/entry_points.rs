@@ -24,9 +24,7 @@ pub fn main() -> ExitCode {
     start(async |it: Loaded<Flags>, stop| {
         let config = it.config;
         match env::var_os(EXECUTABLE_VARIABLE) {
-            Some(file) => {
-                executable::keep(file, config.process, config.programs.has_versions, stop).await
-            }
+            Some(file) => executable::keep(file, config.process, config.has_versions, stop).await,
             None => daemon::run(config, stop).await.map(|()| 0),
         }
     })

@@ -74,8 +74,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// # Errors
 /// [`DaemonError`]. Acknowledged entries are not affected.
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), DaemonError> {
-    let Config { process, machine, program: command, frames, answer_timeout, programs } = config;
-    if frames {
+    let (command, answer_timeout) = (config.program.clone(), config.answer_timeout);
+    if config.frames {
         let launcher = |program: CommandLine, directory: &Path, limit| {
             let program = Some(program).filter(|program| !program.command.is_empty());
             SocketLauncher::listen(directory, program, limit)
@@ -86,14 +86,15 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), D
             let open = |directory: &Path| {
                 Ok(any_program(runner.open(directory, None)?, Setup::for_node(None)))
             };
-            return run_machine(process, open, stop).await;
+            return run_machine(config.process, open, stop).await;
         }
-        return run_program(process, runner, programs, stop).await;
+        return run_program(config, runner, stop).await;
     }
     if !command.is_empty() {
         let runner = Runner { command, answer_timeout, launcher: |program, _, _| Ok(program) };
-        return run_program(process, runner, programs, stop).await;
+        return run_program(config, runner, stop).await;
     }
+    let Config { process, machine, .. } = config;
     match machine {
         MachineKind::Kv => run_kv(process, stop).await,
         MachineKind::MemoryKv => {

@@ -11,7 +11,7 @@ use protocol::machine::versions::Version;
 use tokio::sync::oneshot;
 
 use super::{DaemonError, run_machine, run_with_files};
-use crate::daemon::settings::{ProcessConfig, ProgramConfig};
+use crate::daemon::settings::{Config, ProcessConfig};
 use crate::daemon::trials::service::{Keeper, Starter, TrialEnd};
 use crate::machine::hosted::Hosted;
 use crate::machine::{Attachment, MachineError};
@@ -21,9 +21,9 @@ use crate::programs::subprocess::effect_workers::EffectWorkers;
 use crate::programs::subprocess::instance::successor::Successor;
 use crate::programs::subprocess::lock::LOCK_FILE;
 use crate::programs::subprocess::process::CommandLine;
+use crate::programs::subprocess::recycling::{RecyclePolicy, WorkerSlot};
 use crate::programs::subprocess::shared_effects::SharedEffects;
 use crate::programs::subprocess::starts::Starts;
-use crate::programs::subprocess::upkeep::{Post, Upkeep};
 use crate::programs::subprocess::{Instance, Launcher, Open};
 use crate::programs::versions::VersionStore;
 use crate::programs::versions::choice::Choice;
@@ -85,9 +85,8 @@ impl<L: Launcher> Starter for Runner<L> {
 
 /// Runs a program that this process starts, and beside it the service for its versions.
 pub(super) async fn run_program<L: Launcher>(
-    config: ProcessConfig,
+    Config { process: config, has_versions, max_queries, max_growth_mib, .. }: Config,
     runner: Runner<L>,
-    ProgramConfig { has_versions, max_queries, max_growth_mib }: ProgramConfig,
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     let (runner, (locked, is_locked)) = (Arc::new(runner), oneshot::channel());
@@ -98,20 +97,23 @@ pub(super) async fn run_program<L: Launcher>(
         ["effects", "queries", "next"].map(|name| config.data_dir.join(name));
     let open = |directory: &Path| {
         let _ = locked.send(());
-        let upkeep = Arc::new(Upkeep::new(max_growth_mib));
+        let recycling = Arc::new(RecyclePolicy::new(max_growth_mib));
         let starts = Arc::new(Starts::new());
-        let program = runner.open(directory, choice.clone())?.with_upkeep(&upkeep);
+        let program = runner.open(directory, choice.clone())?.with_recycling(&recycling);
 
         let open_next = move |directory: &Path, version: Option<Version>| {
             let choice = choice.as_ref().zip(version).map(|(choice, it)| choice.apart(it));
             let next = runner.open(directory, choice);
             let next = next.map_err(|error| MachineError::Program(error.to_string()))?;
-            Ok(next.with_upkeep(&upkeep))
+            Ok(next.with_recycling(&recycling))
         };
         let open_next: Arc<Open<L>> = Arc::new(open_next);
         // Commands can wait for their next process, so only workers take turns to start.
-        let program =
-            program.with_successor(Successor::new(Post::Commands, &next, Arc::clone(&open_next)));
+        let program = program.with_successor(Successor::new(
+            WorkerSlot::Commands,
+            &next,
+            Arc::clone(&open_next),
+        ));
         let open_worker: Arc<Open<L>> = Arc::new(move |directory, version| {
             Ok(open_next(directory, version)?.with_starts(&starts))
         });

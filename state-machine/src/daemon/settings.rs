@@ -147,12 +147,6 @@ pub struct Config {
     pub frames: bool,
     /// Timeout for an answer of the program.
     pub answer_timeout: Duration,
-    pub(crate) programs: ProgramConfig,
-}
-
-/// The settings for the processes of a program.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ProgramConfig {
     pub(crate) has_versions: bool,
     pub(crate) max_queries: usize,
     pub(crate) max_growth_mib: u64,
@@ -197,11 +191,9 @@ impl DaemonSettings for Flags {
             program: self.program.clone(),
             frames: self.frames,
             answer_timeout: Duration::from_millis(self.answer_timeout_ms),
-            programs: ProgramConfig {
-                has_versions: self.versions,
-                max_queries: self.max_queries,
-                max_growth_mib: self.max_growth_mib,
-            },
+            has_versions: self.versions,
+            max_queries: self.max_queries,
+            max_growth_mib: self.max_growth_mib,
         })
     }
 }

@@ -8,8 +8,8 @@ use protocol::tables::execution::{Ran, Repeated, Repetition, RunRequest};
 use protocol::tables::functions::Functions;
 use protocol::tables::inspection::Inspection;
 use protocol::tables::live::Written;
-use protocol::tables::proof::Proof;
 use protocol::tables::queues::Pace;
+use protocol::tables::replay_check::ReplayCheck;
 use tokio::sync::{oneshot, watch};
 
 use crate::machine::{Bytes, CommandResult, Entry, MachineError, Position};
@@ -133,7 +133,7 @@ pub trait DryRun {
     ///
     /// # Errors
     /// The state machine is broken, or its program does not run.
-    fn replay_workflows(&self, so_far: Proof) -> Result<Proof, MachineError>;
+    fn replay_workflows(&self, so_far: ReplayCheck) -> Result<ReplayCheck, MachineError>;
 }
 
 /// What tables tell without their thread, so that a slow command holds up neither a watcher nor a monitor.

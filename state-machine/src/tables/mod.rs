@@ -40,7 +40,7 @@ mod tools;
 mod work;
 
 pub use self::entries::note_trial;
-pub(crate) use self::entries::{Tables, Terms};
+pub(crate) use self::entries::{RunOptions, Tables};
 pub(crate) use self::old_levels::batch::{Fault, has_time};
 pub use self::reads::queries::WARNINGS_QUERY;
 pub(crate) use self::reads::{Database, Reader, query_failed};
@@ -56,6 +56,6 @@ pub use self::tools::export::{ExportError, export};
 pub use self::tools::logged::{Logged, PlannedEffect};
 pub(crate) use self::tools::simulation;
 pub(crate) use self::work::{
-    Broken, EffectTerms, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run,
-    Said, even_null, long_result, numbers::Ending, replaced::Replaced, request,
+    Broken, EffectOptions, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules,
+    Run, Said, even_null, long_result, numbers::Ending, replaced::Replaced, request,
 };

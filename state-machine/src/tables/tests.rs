@@ -29,7 +29,7 @@ use protocol::level::{self, Level};
 use protocol::machine::Trace;
 use protocol::machine::agenda::MAX_WAITING_EFFECTS;
 use protocol::machine::timers::Selection;
-use protocol::tables::execution::{Cause, EntryWrites, Ran, Repetition, Setback};
+use protocol::tables::execution::{AbortedRun, Cause, EntryWrites, Ran, Repetition};
 use rusqlite::Connection;
 use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
@@ -139,24 +139,24 @@ impl Node {
         entries
     }
 
-    /// Does what the only node of a cluster does. Work that breaks the program is given up at its first setback.
+    /// Does what the only node of a cluster does. Work that breaks the program is given up when its first run is aborted.
     fn apply(&mut self, rules: &dyn Rules, mut entries: &[Entry]) -> Result<Vec<String>, Fault> {
         if self.tables.level < level::FLOOR {
             return Ok(self.tables.apply(rules, entries)?.iter().map(text).collect());
         }
 
         let mut results = Vec::new();
-        let mut given_up = Vec::<Setback>::new();
+        let mut given_up = Vec::<AbortedRun>::new();
         while !entries.is_empty() {
-            let terms = Terms {
+            let options = RunOptions {
                 rules,
                 given_up: &given_up,
                 budget: Duration::MAX,
                 free_bytes: None,
                 elapsed: &Duration::default,
-                wants_deeds: false,
+                records_changes: false,
             };
-            let ran = self.tables.run_once(terms, entries).map_err(Fault::Machine)?.0;
+            let ran = self.tables.run_once(options, entries).map_err(Fault::Machine)?.0;
             let count = ran.last_index - self.tables.applied().index;
             if count > 0 {
                 assert_eq!(running_once::commit(self, &ran), None);
@@ -164,11 +164,14 @@ impl Node {
             results.extend(running_once::results(&ran));
             entries = &entries[usize::try_from(count).unwrap()..];
 
-            match ran.setback {
-                Some(setback) if setback.cause() == Cause::Migrations => {
-                    return Err(Fault::Migration { entry: setback.entry, reason: setback.reason });
+            match ran.aborted_run {
+                Some(aborted_run) if aborted_run.cause() == Cause::Migrations => {
+                    return Err(Fault::Migration {
+                        entry: aborted_run.entry,
+                        reason: aborted_run.reason,
+                    });
                 }
-                setback => given_up.extend(setback),
+                aborted_run => given_up.extend(aborted_run),
             }
             assert!(given_up.len() < 10, "{given_up:?}");
         }
@@ -477,7 +480,7 @@ fn effect_ends_once_and_below_level_12_has_a_limit_of_its_own() {
     let charge = json!({"effect": "charge", "tries": 3, "give_up_after_ms": 9, "then": "run", "args": {"asks": ["outcome"]}});
     assert_eq!(node.run(json!([charge])), r#""1-0-00000007""#);
     let tries = [(2, 8), (3, 0), (1, 9)].map(|(attempt, ms)| {
-        node.tables.terms_of_effect(Position(1, 0), attempt, NOON_MS + ms).unwrap().is_last_try
+        node.tables.options_of_effect(Position(1, 0), attempt, NOON_MS + ms).unwrap().is_last_try
     });
     assert_eq!(tries, [false, true, true]);
     for result in ["first", "second"] {

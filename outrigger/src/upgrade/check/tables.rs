@@ -126,7 +126,7 @@ fn tables_of(machine: &mut AnyMachine) -> Result<&mut dyn TablesMachine> {
 /// Runs and commits the next entry. Fails if its command or one of its timers does.
 fn run_entry(leader: &mut AnyMachine, entry: &Entry) -> Result<Run> {
     let ran = tables_of(leader)?.run(std::slice::from_ref(entry), &RunRequest::default())?;
-    let run = ran.into_run().map_err(|setback| anyhow!(setback.reason))?;
+    let run = ran.into_run().map_err(|aborted_run| anyhow!(aborted_run.reason))?;
     if let Some(error) = run.failure() {
         bail!(shown(error.as_bytes()));
     }

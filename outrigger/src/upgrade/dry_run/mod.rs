@@ -7,7 +7,7 @@
 //! On the present data, an old command is mostly refused before it reaches a bug. And the writes of the new version cannot be
 //! kept: with a new random id, no later command would find its row.
 //!
-//! The migrations, the proof of the workflows and the work that waits then meet the present data. No snapshot is taken for
+//! The migrations, the replay check of the workflows and the work that waits then meet the present data. No snapshot is taken for
 //! that, because it would push out the one that the next dry run needs.
 //!
 //! Large tables have a log that is too long to repeat. Then its first part runs on the data that it has met, and its newest

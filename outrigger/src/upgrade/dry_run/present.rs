@@ -16,7 +16,7 @@ use crate::upgrade::nodes::Change;
 use crate::upgrade::objection::Objection;
 use crate::upgrade::trial::Trial;
 use crate::upgrade::waiting::{Pair, Point};
-use crate::upgrade::{proof, waiting};
+use crate::upgrade::{replay_check, waiting};
 
 /// Why only the new version runs.
 #[derive(Debug, thiserror::Error)]
@@ -101,7 +101,7 @@ impl Present<'_> {
     }
 
     async fn prove(&self, new: &Trial, at: Point) -> Result<(), Objection> {
-        proof::run(new, self.change, at.last.index.0, self.terms.is_forced).await
+        replay_check::run(new, self.change, at.last.index.0, self.terms.is_forced).await
     }
 
     /// Runs each command as the next entry, with both versions, and undoes it.
@@ -154,19 +154,19 @@ impl Present<'_> {
 
     /// A failure ends each upgrade. So does what breaks today's clients or waiting work, unless an author has saved a file.
     fn decide(&self, unfit: &[Unfit], broken_work: &[String]) -> Result<(), Objection> {
-        let Findings { comparison, deeds, .. } = &self.findings;
+        let Findings { comparison, recorded_changes, .. } = &self.findings;
         if let Some(objection) = comparison.objection() {
             return Err(objection);
         } else if self.terms.is_of_author {
             return Ok(());
         }
 
-        if let Some(effects) = deeds.rekeyed() {
+        if let Some(effects) = recorded_changes.rekeyed() {
             return Err(Objection::OtherKey(effects));
         } else if let Some(objection) = self.findings.breaks(unfit, broken_work) {
             return Err(objection);
         }
-        self.terms.admit(comparison.differences.different > 0 || deeds.has_difference())
+        self.terms.admit(comparison.differences.different > 0 || recorded_changes.has_difference())
     }
 }
 

@@ -23,7 +23,7 @@ use super::imports::{IMPORTED, REPEATED};
 
 const VOID: &str = "results that do not count";
 const LONG: &str = "results in several parts";
-const SETBACKS: &str = "runs that have ended without a result";
+const ABORTED_RUNS: &str = "runs that have ended without a result";
 const FAILED: &str = "commands that have failed on the leader alone";
 const QUARANTINED: &str = "commands that were quarantined before their result";
 const STRUCK: &str = "leaders that were struck between a run and its commit";
@@ -35,7 +35,7 @@ const CANCELLED: &str = "workflows that were cancelled";
 pub(super) const COUNTERS: &[&str] = &[
     VOID,
     LONG,
-    SETBACKS,
+    ABORTED_RUNS,
     FAILED,
     QUARANTINED,
     STRUCK,
@@ -111,8 +111,8 @@ impl World {
             if self.plan.has(Feature::Brakes) {
                 self.invariants.committed.brakes.note_calls(&ran.runs, &calls.unwrap_or_default());
             }
-            if ran.setback.is_some() {
-                self.coverage.count(SETBACKS);
+            if ran.aborted_run.is_some() {
+                self.coverage.count(ABORTED_RUNS);
             } else if let Some(term) = early_in {
                 self.note_early(term, ran);
             }

@@ -214,7 +214,7 @@ impl Scrape {
         if replacements.is_empty() {
             return Ok(());
         }
-        let labels = |it: &Replacements| [("process", it.duty.word()), ("leak", it.leak.word())];
+        let labels = |it: &Replacements| [("process", it.role.word()), ("leak", it.leak.word())];
         let counts = replacements.iter().map(|it| (labels(it), it.count));
         let frequent = replacements.iter().map(|it| (labels(it), u64::from(it.is_frequent)));
         page.labelled_counters("outrigger_program_replacements", "Processes of the program that were replaced for their memory or their files", counts)?;

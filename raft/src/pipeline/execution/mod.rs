@@ -81,7 +81,7 @@ impl Execution {
         self.runner.appended(at, now);
     }
 
-    /// No other node can take over after a setback, so this one need not wait.
+    /// No other node can take over after an aborted run, so this one need not wait.
     pub(super) fn note_no_successor(&mut self) {
         self.runner.note_no_successor();
     }

@@ -200,7 +200,7 @@ impl Runner {
             is_rolled_back: brakes.is_rolled_back,
             pauses: brakes.pauses().map(since).collect(),
             holds_effects: sessions.holds_effects(),
-            wants_deeds: false,
+            records_changes: false,
         })
     }
 
@@ -209,23 +209,24 @@ impl Runner {
         let State::Running { seen, early_in, .. } = self.state else { return };
         // Between two terms of this node, another leader may have replaced the entry.
         let is_outdated = self.term.is_none() || early_in.is_some() && early_in != self.term;
-        if is_outdated || ran.runs.is_empty() && ran.setback.is_none() {
+        if is_outdated || ran.runs.is_empty() && ran.aborted_run.is_none() {
             self.state = State::Idle;
             return;
         }
-        if let Some((setback, resolution)) = ran.setback.as_ref().zip(sessions.resolution()) {
+        if let Some((aborted_run, resolution)) = ran.aborted_run.as_ref().zip(sessions.resolution())
+        {
             tracing::warn!(
-                entry = setback.entry,
-                reason = setback.reason,
+                entry = aborted_run.entry,
+                reason = aborted_run.reason,
                 "a run has ended without a result"
             );
-            let may_move = setback.cause() == Cause::Machine && now >= self.stays_until;
-            self.hopes_for_successor = may_move && !resolution.has_noted(setback);
+            let may_move = aborted_run.cause() == Cause::Machine && now >= self.stays_until;
+            self.hopes_for_successor = may_move && !resolution.has_noted(aborted_run);
             if may_move && !self.hopes_for_successor {
                 self.stays_until = now + STAY * timeout_ticks;
             }
             let is_for_good =
-                setback.cause() == Cause::Migrations && sessions.switches().newest().is_none();
+                aborted_run.cause() == Cause::Migrations && sessions.switches().newest().is_none();
             let timeouts =
                 if is_for_good { MIGRATION_PAUSE } else { self.hopes_for_successor.into() };
             self.paused_until = now + timeouts * timeout_ticks;

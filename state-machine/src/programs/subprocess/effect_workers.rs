@@ -24,7 +24,7 @@ use super::launcher::Launcher;
 use super::lock::{self, LOCK_FILE};
 use super::performer::Performer;
 use super::processes::spawn;
-use super::upkeep::Post;
+use super::recycling::WorkerSlot;
 use crate::machine::MachineError;
 use crate::machine::attachment::Attachment;
 
@@ -71,7 +71,7 @@ impl<L: Launcher> EffectWorkers<L> {
             let directory = self.directory.join(number.to_string());
             let (runs, thread) = mpsc::sync_channel(0);
             spawn("effects", move || {
-                work(Post::EffectWorker(number), &queue, &flag, &directory, &*open);
+                work(WorkerSlot::EffectWorker(number), &queue, &flag, &directory, &*open);
                 drop(runs);
             })?;
             self.slots.push(Slot { jobs, is_busy, thread });
@@ -133,7 +133,7 @@ impl<L: Launcher> Drop for EffectWorkers<L> {
 }
 
 fn work<L: Launcher>(
-    post: Post,
+    slot: WorkerSlot,
     jobs: &Receiver<Job>,
     is_busy: &AtomicBool,
     directory: &Path,
@@ -153,9 +153,9 @@ fn work<L: Launcher>(
                     end(process.take(), &lock);
                 }
                 if let Some(program) = &mut process
-                    && let Some(wear) = program.wear(post, 0)
+                    && let Some(recycle_reason) = program.recycle_reason(slot, 0)
                 {
-                    program.note_replaced(post, wear);
+                    program.note_replaced(slot, recycle_reason);
                     end(process.take(), &lock);
                 }
                 is_busy.store(false, Ordering::Release);

@@ -21,9 +21,9 @@ use super::failures::Failures;
 use super::launcher::Launcher;
 use super::limits::CHECK_INTERVAL;
 use super::performer::Performer;
+use super::recycling::RecyclePolicy;
 use super::running::{Conversation, Running};
 use super::starts::Starts;
-use super::upkeep::Upkeep;
 use crate::machine::{Attachment, MachineError};
 use crate::os::files::create_directory;
 use crate::programs::versions::choice::Choice;
@@ -58,7 +58,7 @@ pub(crate) struct Instance<L: Launcher> {
     /// Only the processes of a node for commands and for queries have one.
     successor: Option<Successor<L>>,
     /// `None` in trials, checks and simulations.
-    upkeep: Option<Arc<Upkeep>>,
+    recycling: Option<Arc<RecyclePolicy>>,
     /// Only a worker waits for its turn.
     starts: Option<Arc<Starts>>,
 }
@@ -85,7 +85,7 @@ impl<L: Launcher> Instance<L> {
             last_needed: None,
             effect_worker: None,
             successor: None,
-            upkeep: None,
+            recycling: None,
             starts: None,
         })
     }
@@ -98,16 +98,16 @@ impl<L: Launcher> Instance<L> {
         Self { successor: Some(successor), ..self }
     }
 
-    pub(crate) fn with_upkeep(self, upkeep: &Arc<Upkeep>) -> Self {
-        Self { upkeep: Some(Arc::clone(upkeep)), ..self }
+    pub(crate) fn with_recycling(self, recycling: &Arc<RecyclePolicy>) -> Self {
+        Self { recycling: Some(Arc::clone(recycling)), ..self }
     }
 
     pub(crate) fn with_starts(self, starts: &Arc<Starts>) -> Self {
         Self { starts: Some(Arc::clone(starts)), ..self }
     }
 
-    pub(crate) fn upkeep(&self) -> Option<&Upkeep> {
-        self.upkeep.as_deref()
+    pub(crate) fn recycling(&self) -> Option<&RecyclePolicy> {
+        self.recycling.as_deref()
     }
 
     pub(crate) fn with_performer(self, worker: impl Performer) -> Self {
@@ -240,13 +240,13 @@ impl<L: Launcher> Instance<L> {
         let Running { version, owner, .. } = *running;
         let offered = self.versions.as_ref().and_then(Choice::offered);
         let offered = offered.filter(|it| running.tables.is_some() && Some(*it) != version);
-        let Some(post) = self.successor.as_ref().map(Successor::post) else {
+        let Some(slot) = self.successor.as_ref().map(Successor::slot) else {
             return Ok(Some(CHECK_INTERVAL));
         };
 
         // An offer can stand for days, so a leak comes first.
-        if let Some(wear) = self.wear(post, 0) {
-            self.renew(post, wear)?;
+        if let Some(recycle_reason) = self.recycle_reason(slot, 0) {
+            self.renew(slot, recycle_reason)?;
         } else if let Some(successor) = &mut self.successor {
             if offered.is_some() { successor.prepare(offered, owner) } else { successor.end() }
         }

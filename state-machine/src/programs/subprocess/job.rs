@@ -9,7 +9,7 @@ use std::time::Duration;
 use protocol::level::Level;
 use protocol::machine::versions::Version;
 
-use super::message::{Answer, Terms};
+use super::message::{Answer, AttemptOptions};
 use super::running::attempt_of;
 use crate::machine::{Attachment, Attempt, Effect};
 
@@ -37,9 +37,9 @@ impl Job {
         self.stop.as_ref().is_some_and(|it| it.is_set())
     }
 
-    pub(super) fn terms(&self) -> Terms<'_> {
+    pub(super) fn options(&self) -> AttemptOptions<'_> {
         let stop_file = self.stop.as_ref().and_then(|it| it.file.to_str());
-        Terms { level: self.level, without_edition: self.without_edition, stop_file }
+        AttemptOptions { level: self.level, without_edition: self.without_edition, stop_file }
     }
 }
 

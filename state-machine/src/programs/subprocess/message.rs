@@ -96,7 +96,7 @@ impl From<Position> for LogId {
 
 /// What a program with tables is told beside an effect.
 #[derive(Serialize)]
-pub(crate) struct Terms<'a> {
+pub(crate) struct AttemptOptions<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) level: Option<u16>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -142,7 +142,7 @@ pub(crate) enum Request<'a> {
         effect: &'a Bytes,
         attempt: u32,
         #[serde(flatten)]
-        terms: Terms<'a>,
+        options: AttemptOptions<'a>,
     },
     Snapshot {
         file: &'a str,

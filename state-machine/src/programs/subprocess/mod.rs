@@ -12,7 +12,7 @@
 //! |---|---|
 //! | `instance` | starts the needed version, greets it, and starts it again when it fails |
 //! | `failures` | the pause before the next start, and the entry that breaks the program |
-//! | `upkeep`, `usage` | when a process is replaced for a leak; the memory and the files that it has taken |
+//! | `recycling`, `usage` | when a process is replaced for a leak; the memory and the files that it has taken |
 //! | `starts` | lets only a few workers start at a time |
 //! | `running` | requests to a running program, and the checks of its answers |
 //! | `launcher`, `performer` | the traits by which simulations replace the processes |
@@ -48,12 +48,12 @@ pub(crate) mod performer;
 pub(crate) mod process;
 pub(crate) mod processes;
 mod progress;
+pub(crate) mod recycling;
 pub(crate) mod running;
 pub(crate) mod shared_effects;
 pub(crate) mod socket;
 pub(crate) mod starts;
 mod stderr;
-pub(crate) mod upkeep;
 mod usage;
 
 pub(crate) use child::PROGRAM_VARIABLE;

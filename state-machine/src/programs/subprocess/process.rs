@@ -236,6 +236,10 @@ impl Process {
 }
 
 impl Conversation for Process {
+    fn process(&mut self) -> Option<&mut Process> {
+        Some(self)
+    }
+
     fn ask(
         &mut self,
         op: &'static str,

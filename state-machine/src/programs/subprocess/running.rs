@@ -12,8 +12,9 @@ use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
 
 use super::error::ProgramError;
-use super::message::{Answer, AnyText, Encoding, MAX_LINE_BYTES, Message, Request, Terms};
-use super::upkeep::Wear;
+use super::message::{Answer, AnyText, AttemptOptions, Encoding, MAX_LINE_BYTES, Message, Request};
+use super::process::Process;
+use super::recycling::RecycleReason;
 use super::usage::Gauge;
 use crate::machine::attachment::Attachment;
 use crate::programs::versions::Workplace;
@@ -54,6 +55,11 @@ pub trait Conversation: Send + 'static {
 
     /// Ends the program at once.
     fn kill(&mut self);
+
+    /// Returns the process, if this is one. A simulated program has none.
+    fn process(&mut self) -> Option<&mut Process> {
+        None
+    }
 }
 
 /// A running program, and what it has said about itself.
@@ -74,7 +80,7 @@ pub(crate) struct Running<C> {
     /// Only for a program with tables on a node.
     pub(super) gauge: Option<Gauge>,
     /// It stays, so that a usage near its limit does not start one successor after another.
-    pub(super) wear: Option<Wear>,
+    pub(super) recycle_reason: Option<RecycleReason>,
     /// The last field, so that the process ends first.
     pub(super) _workplace: Option<Arc<Workplace>>,
 }
@@ -141,13 +147,13 @@ impl<C: Conversation> Running<C> {
     pub(super) fn perform(
         &self,
         (effect, attempt): (&Effect, u32),
-        terms: Terms<'_>,
+        options: AttemptOptions<'_>,
         time: Duration,
     ) -> Result<Answer, ProgramError> {
         let mut json = serde_json::to_vec(effect).expect("strings and numbers can be encoded");
         // In JSON, they can only be white space. A list in a frame may have them.
         json.retain(|byte| *byte != b'\n' && *byte != b'\r');
-        let request = Request::Perform { effect: &Bytes::from(json), attempt, terms };
+        let request = Request::Perform { effect: &Bytes::from(json), attempt, options };
         let id = self.new_id();
         self.exchange("perform", id, &request.encode(self.encoding, id), time)
     }

@@ -1,15 +1,15 @@
 //! Further processes of a program with tables, each of which performs many effects at a time.
 //!
 //! ```text
-//!  jobs ─▶ a crew: one thread ── begin ──▶ ┌─────────┐
+//!  jobs ─▶ a pool: one thread ── begin ──▶ ┌─────────┐
 //!                     ▲                    │ program │
 //!                     └── a reader ◀───────└─────────┘  answers, in any order
 //! ```
 //!
 //! All functions begin in one common process, which saves memory. If that process dies, nothing tells which function is to
-//! blame. So its attempts use up no try, and each of their functions gets a crew of its own, where a further death is its own.
+//! blame. So its attempts use up no try, and each of their functions gets a pool of its own, where a further death is its own.
 
-mod crew;
+mod pool;
 mod queues;
 
 use std::collections::btree_map::Entry;
@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use protocol::machine::versions::Version;
 
-use self::crew::{Crew, News};
+use self::pool::{News, WorkerPool};
 use super::error::ProgramError;
 use super::instance::Open;
 use super::job::{Ended, Job, Limits, Reach, Stop};
@@ -38,7 +38,7 @@ const STOP_LIMIT: Duration = Duration::from_secs(2);
 /// The directory of the files of [`Stop`].
 const STOPS: &str = "stops";
 
-/// The functions that have a crew of their own.
+/// The functions that have a pool of their own.
 type Apart = Arc<Mutex<BTreeSet<String>>>;
 
 pub(crate) struct SharedEffects<L: Launcher> {
@@ -48,8 +48,8 @@ pub(crate) struct SharedEffects<L: Launcher> {
     apart: Apart,
     /// Of the last job. A new version begins in one process again.
     version: Option<Version>,
-    /// By the name of their function. The common crew has none.
-    crews: BTreeMap<Option<String>, SyncSender<News>>,
+    /// By the name of their function. The common pool has none.
+    pools: BTreeMap<Option<String>, SyncSender<News>>,
 }
 
 impl<L: Launcher> SharedEffects<L> {
@@ -57,7 +57,7 @@ impl<L: Launcher> SharedEffects<L> {
     pub(crate) fn new(directory: PathBuf, open: Arc<Open<L>>) -> Self {
         kill_all(&directory);
         drop(fs::remove_dir_all(directory.join(STOPS)));
-        Self { directory, open, apart: Apart::default(), version: None, crews: BTreeMap::new() }
+        Self { directory, open, apart: Apart::default(), version: None, pools: BTreeMap::new() }
     }
 
     /// Returns the means to stop the next attempt at this effect, in whichever process it runs.
@@ -74,21 +74,23 @@ impl<L: Launcher> SharedEffects<L> {
             locked(&self.apart).clear();
         }
         let name = locked(&self.apart).get(&job.effect.name).cloned();
-        match self.crew(name) {
-            Ok(crew) => drop(crew.try_send(News::Job(Box::new(job), limits))),
+        match self.pool(name) {
+            Ok(pool) => drop(pool.try_send(News::Job(Box::new(job), limits))),
             Err(why) => (job.finish)(Ended::failed(Reach::NotCalled, why.to_string())),
         }
     }
 
-    fn crew(&mut self, name: Option<String>) -> Result<&SyncSender<News>, ProgramError> {
-        let place = (self.directory.clone(), self.crews.len());
-        Ok(match self.crews.entry(name) {
-            Entry::Occupied(crew) => crew.into_mut(),
+    fn pool(&mut self, name: Option<String>) -> Result<&SyncSender<News>, ProgramError> {
+        let place = (self.directory.clone(), self.pools.len());
+        Ok(match self.pools.entry(name) {
+            Entry::Occupied(pool) => pool.into_mut(),
             Entry::Vacant(vacancy) => {
                 let (news, queue) = mpsc::sync_channel(QUEUED_NEWS);
                 let (open, apart, own) =
                     (Arc::clone(&self.open), Arc::clone(&self.apart), news.clone());
-                spawn("shared-effects", move || Crew::new(place, open, own, apart).run(&queue))?;
+                spawn("shared-effects", move || {
+                    WorkerPool::new(place, open, own, apart).run(&queue);
+                })?;
                 vacancy.insert(news)
             }
         })
@@ -101,12 +103,12 @@ impl<L: Launcher> SharedEffects<L> {
 
     fn tell(&self, news: fn(SyncSender<()>) -> News) -> Ending {
         let (is_working, ended) = mpsc::sync_channel(0);
-        self.crews.values().for_each(|crew| drop(crew.try_send(news(is_working.clone()))));
+        self.pools.values().for_each(|pool| drop(pool.try_send(news(is_working.clone()))));
         Ending(ended)
     }
 }
 
-/// Disconnected when all crews have done what they were told.
+/// Disconnected when all pools have done what they were told.
 pub(crate) struct Ending(Receiver<()>);
 
 impl Ending {

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use protocol::machine::versions::Version;
 use tokio::sync::watch;
 
-use super::store::{Introduction, VersionError, VersionStore};
+use super::error::VersionError;
+use super::store::{Introduction, VersionStore};
 use super::workplace::Workplace;
 
 /// What the program's thread and the service tell each other.

@@ -15,20 +15,19 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Mutex, Once};
 use std::time::{Duration, SystemTime};
 
 use protocol::machine::versions::{LOADED_LINK, Version};
-use serde::{Deserialize, Serialize};
 
-use super::own_files::{Named, Place, checksum, stamp};
+use super::error::VersionError;
+use super::manifest::{Manifest, tail};
+use super::own_files::{Named, checksum, stamp};
 use super::package::{Package, importing_from};
 use super::workplace::{self, Workplace, link_all};
 use crate::os::files::{create_directory, replace_file, sync_directory};
 use crate::os::mutex::locked;
-use crate::tables::Stray;
 
 /// Name of the version store in the directory of the state machine.
 pub(crate) const DIRECTORY: &str = "versions";
@@ -39,8 +38,6 @@ const PYTHON: &str = "python";
 const UNFINISHED: &str = "new";
 /// Number of copies that stay, besides the needed one.
 const KEPT_VERSIONS: usize = 16;
-/// Number of directories above that of the program which a copy has, too.
-const PARENTS: usize = 3;
 
 /// What a program says about itself in `hello`.
 #[derive(Debug, Default)]
@@ -54,27 +51,6 @@ pub(crate) struct Introduction {
     pub(crate) flaw: Option<String>,
 }
 
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-struct Manifest {
-    /// From `hello`, or the name of the first file.
-    name: String,
-    /// The last command that has named these files.
-    command: Vec<OsString>,
-    named: Named,
-    files: BTreeSet<Place>,
-    /// The end of the path of each directory, as the copy has it.
-    tails: Vec<PathBuf>,
-    /// From `hello`, with that command.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    package: Option<Package>,
-    /// A further file in this directory makes another version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    migrations: Option<Place>,
-    /// From the first `hello`. A version that an earlier release has kept has none, so a cluster can go back to it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    flaw: Option<String>,
-}
-
 /// What is known about the package that the command of this process runs.
 #[derive(Debug, Default)]
 enum Located {
@@ -82,65 +58,6 @@ enum Located {
     #[default]
     NotYet,
     Told(Option<Package>),
-}
-
-/// Why a version cannot be kept, or run.
-#[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum VersionError {
-    #[error(
-        "the cluster runs version {0} of the program, and this node has no copy of it. Install the \
-         same files as on the other nodes"
-    )]
-    Missing(Version),
-    #[error(
-        "version {version} cannot run from its copy: it has loaded {}, which has changed. Put the \
-         old file back, or let the new one run old commands: outrigger upgrade --recompute",
-        file.display()
-    )]
-    Mixed { version: Version, file: PathBuf },
-    #[error("the migrations belong to the program's version, so {} must be in or below its directory", .0.display())]
-    MigrationsOutside(PathBuf),
-    #[error(transparent)]
-    Stray(Stray),
-    #[error("a file of the program was changed while it started")]
-    Changed,
-    #[error(
-        "the command names no file of the program. To run it without versions: \
-         --state-machine-flags=--versions=false"
-    )]
-    NoFiles,
-    #[error(
-        "it was built with a release of Outrigger that has no versions. Build it with this one"
-    )]
-    EarlierRelease,
-    #[error("cannot keep a copy of the program: {0}")]
-    Io(Arc<io::Error>),
-    #[error(
-        "the cluster runs the program {old:?}, but this is {new:?}. Start the right program, or use \
-         another data directory. If it was only renamed: outrigger upgrade"
-    )]
-    OtherProgram { old: String, new: String },
-    #[error(
-        "at the switch, a migration has failed or a waiting workflow has not fitted, and the cluster has gone back to the \
-         previous version. `outrigger log` says why"
-    )]
-    FailedAtSwitch,
-    #[error("{0}")]
-    FailedCheck(String),
-    #[error("{0} dry runs are under way; try again")]
-    TooManyTrials(usize),
-    #[error("cannot start a thread: {0}")]
-    NoThread(Arc<io::Error>),
-    #[error("the copy has failed")]
-    Panicked,
-    #[error("the new version does not start: {0}")]
-    DoesNotStart(String),
-}
-
-impl From<io::Error> for VersionError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(Arc::new(error))
-    }
 }
 
 /// The versions that a node has.
@@ -254,7 +171,7 @@ impl VersionStore {
         let kept = version.and_then(|version| self.manifest(version));
         let named = kept.as_ref().and_then(|kept| self.originals(kept));
         let named = named.map_or_else(|| self.named(), |(named, _)| named);
-        let strays = kept.as_ref().map_or_default(|kept| strays(kept, &named));
+        let strays = kept.as_ref().map_or_default(|kept| kept.strays(&named));
         let listed = named.listed_files(kept.as_ref().and_then(|it| it.migrations.as_ref()));
         let mut places = kept.map_or_default(|kept| kept.files);
         // A new migration can have a new folder.
@@ -327,7 +244,7 @@ impl VersionStore {
         } else if kept.migrations.is_none() {
             return Ok(());
         }
-        let found = self.originals(&kept).map(|(named, _)| strays(&kept, &named));
+        let found = self.originals(&kept).map(|(named, _)| kept.strays(&named));
         let mut found = found.into_iter().flatten().map(|(_, stray)| stray);
         let file = self.directory.join(STRAYS);
         let known = fs::read(&file).ok().and_then(|it| serde_json::from_slice(&it).ok());
@@ -369,7 +286,7 @@ impl VersionStore {
         let Some(kept) = loaded.manifest(version).filter(|_| !self.is_intact(version)) else {
             return Ok(());
         };
-        self.copy_in(version, &kept, &copy_roots(&kept, &loaded.path(version)))?;
+        self.copy_in(version, &kept, &kept.roots_in(&loaded.path(version)))?;
         Ok(self.write_manifest(version, &kept)?)
     }
 
@@ -382,8 +299,8 @@ impl VersionStore {
     ) -> Result<(), VersionError> {
         let unfinished = self.directory.join(UNFINISHED);
         drop(fs::remove_dir_all(&unfinished));
-        copy(it, from, &unfinished)?;
-        if checksum(&copy_roots(it, &unfinished), &it.files)? != version {
+        it.copy(from, &unfinished)?;
+        if checksum(&it.roots_in(&unfinished), &it.files)? != version {
             return Err(VersionError::Changed);
         }
         drop(fs::remove_dir_all(self.path(version)));
@@ -418,8 +335,8 @@ impl VersionStore {
         let kept = self.manifest(version).filter(|_| self.is_intact(version));
         let kept = kept.ok_or(VersionError::Missing(version))?;
         let mut place = Workplace::new(&self.directory)?;
-        let copies = copy_roots(&kept, &self.path(version));
-        let (roots, mut command) = (copy_roots(&kept, place.path()), kept.command.clone());
+        let copies = kept.roots_in(&self.path(version));
+        let (roots, mut command) = (kept.roots_in(place.path()), kept.command.clone());
         place.migrations = kept.migrations.as_ref().map(|(number, path)| roots[*number].join(path));
         for (number, path) in &kept.files {
             workplace::share(&copies[*number].join(path), &roots[*number].join(path))?;
@@ -430,7 +347,7 @@ impl VersionStore {
             path.ancestors().map(|path| kept.named.roots[*number].join(path))
         });
         let newer: BTreeSet<_> = newer.collect();
-        for (number, path) in directories(&kept) {
+        for (number, path) in kept.directories() {
             link_all(&kept.named.roots[number].join(path), &roots[number].join(path), &newer);
         }
         for ((original, copy), tail) in kept.named.roots.iter().zip(&roots).zip(&kept.tails) {
@@ -456,7 +373,7 @@ impl VersionStore {
         it: &Introduction,
     ) -> Result<(), VersionError> {
         let kept = self.manifest(version).ok_or(VersionError::Missing(version))?;
-        let copies = copy_roots(&kept, &self.path(version));
+        let copies = kept.roots_in(&self.path(version));
         let differs = |module: &&PathBuf| {
             let place = kept.named.place_of(module).filter(|place| kept.files.contains(place));
             let place = place.into_iter().collect();
@@ -477,7 +394,7 @@ impl VersionStore {
 
     pub(crate) fn is_intact(&self, version: Version) -> bool {
         self.manifest(version).is_some_and(|kept| {
-            checksum(&copy_roots(&kept, &self.path(version)), &kept.files).ok() == Some(version)
+            checksum(&kept.roots_in(&self.path(version)), &kept.files).ok() == Some(version)
         })
     }
 
@@ -488,16 +405,7 @@ impl VersionStore {
     fn manifest(&self, version: Version) -> Option<Manifest> {
         let kept = fs::read(self.path(version).join(MANIFEST)).ok()?;
         let kept: Manifest = serde_json::from_slice(&kept).ok()?;
-        let Named { roots, files, package } = &kept.named;
-        let fits =
-            files.iter().all(|(at, place)| *at < kept.command.len() && kept.files.contains(place))
-                && kept
-                    .files
-                    .iter()
-                    .chain(package)
-                    .chain(&kept.migrations)
-                    .all(|(number, _)| *number < roots.len());
-        (fits && kept.tails.len() == roots.len()).then_some(kept)
+        kept.is_consistent().then_some(kept)
     }
 
     fn write_manifest(&self, version: Version, manifest: &Manifest) -> io::Result<()> {
@@ -535,46 +443,6 @@ pub fn needed_command(data_dir: &Path) -> Option<Vec<OsString>> {
     Some(store.manifest(store.needed()?)?.command)
 }
 
-/// Returns the strays beside the migrations of a version, whose files are now where `named` says.
-fn strays(kept: &Manifest, named: &Named) -> Vec<(Place, Stray)> {
-    let Some((number, path)) = &kept.migrations else { return Vec::new() };
-    let found = named.roots.get(*number).map(|root| Stray::all_in(&root.join(path)));
-    found.into_iter().flatten().map(|stray| ((*number, path.join(&stray.0)), stray)).collect()
-}
-
-fn copy_roots(manifest: &Manifest, copy: &Path) -> Vec<PathBuf> {
-    let tails = manifest.tails.iter().enumerate();
-    tails.map(|(number, tail)| copy.join(number.to_string()).join(tail)).collect()
-}
-
-/// Returns the names of an absolute directory and of its [`PARENTS`].
-fn tail(root: &Path) -> PathBuf {
-    root.iter().skip(root.iter().count().saturating_sub(PARENTS + 1).max(1)).collect()
-}
-
-/// Returns all directories of a copy.
-fn directories(manifest: &Manifest) -> BTreeSet<(usize, &Path)> {
-    let files = manifest.files.iter();
-    files.flat_map(|(number, path)| path.ancestors().skip(1).map(|up| (*number, up))).collect()
-}
-
-/// Copies the files durably. Nothing must write to the copies.
-fn copy(manifest: &Manifest, from: &[PathBuf], to: &Path) -> io::Result<()> {
-    let roots = copy_roots(manifest, to);
-    let directories = directories(manifest);
-    let directories = || directories.iter().map(|(number, path)| roots[*number].join(path));
-    directories().try_for_each(|directory| create_directory(&directory))?;
-    for (number, path) in &manifest.files {
-        let mut original = File::open(from[*number].join(path))?;
-        let mut copy = File::create_new(roots[*number].join(path))?;
-        let mode = original.metadata()?.permissions().mode() & 0o555 | 0o400;
-        copy.set_permissions(fs::Permissions::from_mode(mode))?;
-        io::copy(&mut original, &mut copy)?;
-        copy.sync_all()?;
-    }
-    directories().try_for_each(|directory| sync_directory(&directory))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -609,7 +477,7 @@ mod tests {
         assert_eq!([read("rules.sh"), read("prices")], ["old", "new"]);
         assert_eq!([read("../../package.json"), read("../../app/lib/rules.sh")], ["old", "old"]);
 
-        let copy = copy_roots(&store.manifest(old).unwrap(), &store.path(old)).remove(0);
+        let copy = store.manifest(old).unwrap().roots_in(&store.path(old)).remove(0);
         fs::remove_file(copy.join("lib/rules.sh")).unwrap();
         assert!(matches!(store.command_of_copy(old), Err(VersionError::Missing(_))));
         let before = store.named_checksum().unwrap();
@@ -671,7 +539,7 @@ mod tests {
         write("a/site-packages/shop/added/prices", "");
         assert!(!start("python3").is_present(old));
         let (_, place) = store.command_of_copy(old).unwrap();
-        let copy = copy_roots(&store.manifest(old).unwrap(), place.path()).remove(0);
+        let copy = store.manifest(old).unwrap().roots_in(place.path()).remove(0);
         assert!(copy.join("shop/late.py").exists() && !copy.join("shop/added").exists());
     }
 
@@ -707,7 +575,7 @@ mod tests {
 
         // As a kill leaves them, and as 0.1.12 has made them.
         std::mem::forget(store.command_of_copy(old).unwrap());
-        let copy = copy_roots(&store.manifest(old).unwrap(), &store.path(old)).remove(0);
+        let copy = store.manifest(old).unwrap().roots_in(&store.path(old)).remove(0);
         link_all(&path("shop"), &copy, &BTreeSet::new());
         start().tidy();
         assert_eq!(links(), Vec::<PathBuf>::new());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use protocol::tables::inspection::{Inspection, Unfit, WorkKind};
-use protocol::tables::proof::Proof;
+use protocol::tables::replay_check::ReplayCheck;
 
 use super::WithTables;
 use crate::machine::MachineError;
@@ -27,7 +27,7 @@ impl<L: Launcher> DryRun for WithTables<L> {
         Ok(missing.map_err(|error| Unavailable(error.to_string())))
     }
 
-    fn replay_workflows(&self, so_far: Proof) -> Result<Proof, MachineError> {
+    fn replay_workflows(&self, so_far: ReplayCheck) -> Result<ReplayCheck, MachineError> {
         self.tables.go_on_proving(&self.program, so_far)
     }
 

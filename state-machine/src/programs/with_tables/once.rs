@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use protocol::large_file;
 use protocol::machine::failure::one_line;
 use protocol::machine::versions::Version;
-use protocol::tables::execution::{Ran, Repeated, Repetition, RunRequest, Setback};
+use protocol::tables::execution::{AbortedRun, Ran, Repeated, Repetition, RunRequest};
 use protocol::tables::queues::Pace;
 use tokio::sync::{oneshot, watch};
 
@@ -30,20 +30,21 @@ impl<L: Launcher> TablesMachine for WithTables<L> {
         tables.paused.clone_from(&request.paused);
         tables.pauses.clone_from(&request.pauses);
         tables.holds_effects = request.holds_effects;
-        tables.proofs.is_rolled_back = request.is_rolled_back;
+        tables.replay_checks.is_rolled_back = request.is_rolled_back;
         let (given_up, budget) = (&request.given_up, Duration::from_millis(request.budget_ms));
         let (began, free_bytes) = (program.now(), tables.free_bytes());
         let elapsed = || program.now().saturating_duration_since(began);
-        let terms = tables::Terms {
+        let options = tables::RunOptions {
             rules: program,
             given_up,
             budget,
             free_bytes,
             elapsed: &elapsed,
-            wants_deeds: request.wants_deeds,
+            records_changes: request.records_changes,
         };
-        let (mut ran, broken) = tables.run_once(terms, entries)?;
-        if let Some(Setback { reason, .. }) = ran.setback.as_mut().filter(|_| self.setup.is_node())
+        let (mut ran, broken) = tables.run_once(options, entries)?;
+        if let Some(AbortedRun { reason, .. }) =
+            ran.aborted_run.as_mut().filter(|_| self.setup.is_node())
         {
             *reason = one_line(without_output(reason));
         }

@@ -21,7 +21,7 @@ use crate::programs::subprocess::error::without_output;
 use crate::programs::subprocess::instance::successor::{self, Successor};
 use crate::programs::subprocess::lock::{self, LOCK_FILE};
 use crate::programs::subprocess::processes::spawn;
-use crate::programs::subprocess::upkeep::Post;
+use crate::programs::subprocess::recycling::WorkerSlot;
 use crate::programs::subprocess::{Instance, Launcher, Open, ProgramError};
 use crate::tables::{Broken, Database, Reader, query_failed};
 
@@ -235,9 +235,9 @@ impl<L: Launcher> Worker<L> {
             return Ok((program, reader));
         }
 
-        let post = Post::QueryWorker(self.number);
+        let slot = WorkerSlot::QueryWorker(self.number);
         let successor =
-            Successor::new(post, &self.directory.join(SUCCESSOR), Arc::clone(&self.open));
+            Successor::new(slot, &self.directory.join(SUCCESSOR), Arc::clone(&self.open));
         let mut program = (self.open)(&self.directory, job.version)?.with_successor(successor);
         program.start(&job.owner)?;
         Ok((program, Reader::new(Arc::clone(&job.database), job.owner.cluster)))

@@ -75,8 +75,8 @@ impl<L: Launcher> Setup<L> {
     ) -> Result<(), MachineError> {
         let Some(declaration) = program.declaration() else { return Ok(()) };
         self.tend(tables)?;
-        if let Some(upkeep) = program.upkeep() {
-            tables.database().numbers.follow(&upkeep.replaced);
+        if let Some(recycling) = program.recycling() {
+            tables.database().numbers.follow(&recycling.replaced);
         }
         let is_started_by_node = self.queries.is_some();
         // Without an old migration to repeat, a refusal need not wait for the level of an entry.
@@ -88,8 +88,8 @@ impl<L: Launcher> Setup<L> {
             Purpose::Node | Purpose::Test => CheckedMigrations::All,
             Purpose::Trial(checked_migrations) => checked_migrations,
         };
-        tables.proofs.version = program.version().filter(|_| self.is_node());
-        tables.proofs.can_go_back = program.can_go_back();
+        tables.replay_checks.version = program.version().filter(|_| self.is_node());
+        tables.replay_checks.can_go_back = program.can_go_back();
         tables.serve(Arc::clone(declaration))?;
         if is_started_by_node && tables.must_change() && program.version().is_none() {
             let reason =

@@ -22,7 +22,7 @@ use crate::programs::subprocess::performer::no_performer;
 use crate::programs::subprocess::processes::spawn;
 use crate::programs::subprocess::shared_effects::SharedEffects;
 use crate::programs::subprocess::{Instance, Launcher};
-use crate::tables::{self, Database, EffectTerms, Tables};
+use crate::tables::{self, Database, EffectOptions, Tables};
 
 /// Stands before the error of an attempt that has not reached the function of its effect.
 const NO_TRY: &str = "it cannot run, and uses up no try: ";
@@ -55,7 +55,7 @@ struct Ending {
     tries: Arc<AtomicU32>,
     unusable: Arc<OnceLock<String>>,
     number: u32,
-    terms: EffectTerms,
+    options: EffectOptions,
     stop: Option<Arc<Stop>>,
     end: SyncSender<Attempt>,
     ends: watch::Sender<u64>,
@@ -104,7 +104,7 @@ impl Ending {
     }
 
     fn without_result(&self, why: &str) -> Attempt {
-        if !self.terms.has_reader {
+        if !self.options.has_reader {
             return Attempt::Done("null".to_owned());
         }
         let error = || {
@@ -116,7 +116,7 @@ impl Ending {
     }
 
     fn tell(self, attempt: Attempt) {
-        let is_over = self.terms.is_last_try
+        let is_over = self.options.is_last_try
             && self.tries.load(Ordering::Acquire) >= self.number
             && self.unusable.get().is_none();
         if let Some(database) =
@@ -149,11 +149,11 @@ impl Tries {
         let tries = self.counter(at, attempt);
         let number = tries.load(Ordering::Acquire).saturating_add(1);
         let now_ms = protocol::wall_clock_ms();
-        let mut terms = match tables.terms_of_effect(at, number, now_ms) {
-            Ok(terms) => terms,
+        let mut options = match tables.options_of_effect(at, number, now_ms) {
+            Ok(options) => options,
             Err(error) => return failed_attempt(error.to_string()),
         };
-        effect.id = terms.id.take().unwrap_or(effect.id);
+        effect.id = options.id.take().unwrap_or(effect.id);
         let (count, stop) = (
             self.counts.entry(at).or_default(),
             shared.as_ref().map(|it| Arc::new(it.stop_of(at))),
@@ -163,14 +163,14 @@ impl Tries {
             count.has_happened |= count.unusable.1.get().is_some();
             count.unusable = (version, Arc::default());
         }
-        terms.is_last_try &= !count.has_happened;
+        options.is_last_try &= !count.has_happened;
         let (end, ended) = mpsc::sync_channel(1);
-        let without_edition = terms.without_edition;
+        let without_edition = options.without_edition;
         let ending = Ending {
             tries: Arc::clone(&tries),
             unusable: Arc::clone(&count.unusable.1),
             number,
-            terms,
+            options,
             stop: stop.clone(),
             end,
             ends: self.ends.clone(),
@@ -179,7 +179,7 @@ impl Tries {
             at,
             began: Instant::now(),
         };
-        if ending.terms.is_withdrawn {
+        if ending.options.is_withdrawn {
             ending.tell(Attempt::GivenUp(WITHDRAWN.to_owned()));
         } else if let Some(error) = ending.unusable.get().cloned() {
             ending.tell(Attempt::Failed(error));
@@ -212,7 +212,7 @@ impl Tries {
             let Some(running) = program.begin_try(effect, number, &tries) else {
                 return no_performer();
             };
-            if !ending.terms.is_last_try {
+            if !ending.options.is_last_try {
                 return running;
             }
             if let Err(error) =

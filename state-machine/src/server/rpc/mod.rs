@@ -20,7 +20,7 @@ use protocol::tables::execution::{FailedMigration, Ran, Repeated, Repetition, Ru
 use protocol::tables::functions::Functions;
 use protocol::tables::inspection::Inspection;
 use protocol::tables::live::{AWAIT_LIMIT, Written};
-use protocol::tables::proof::Proof;
+use protocol::tables::replay_check::ReplayCheck;
 use protocol::wire::Json;
 use tarpc::context::Context;
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
@@ -462,8 +462,8 @@ impl<M: Hosted> StateMachineService for Connection<M> {
         self,
         _: Context,
         boot: u64,
-        so_far: Proof,
-    ) -> Result<Proof, TablesError> {
+        so_far: ReplayCheck,
+    ) -> Result<ReplayCheck, TablesError> {
         self.ask_dry_run(boot, |it| it.replay_workflows(so_far)).await
     }
 }

@@ -103,7 +103,7 @@ impl Tables {
         if !is_new && (claim != Claim::Named || !found.is_empty()) {
             let step = editions::step(claim, Some(&found));
             // Without a version to go back to, a failed entry would hold up each read.
-            if claim == Claim::Named && self.proofs.can_go_back {
+            if claim == Claim::Named && self.replay_checks.can_go_back {
                 return Err(MachineError::Program(step));
             }
             tracing::warn!("{step}");

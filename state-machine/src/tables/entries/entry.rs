@@ -2,7 +2,7 @@
 //! that it has woken go on.
 //!
 //! Each call of the program is a *run*, in a savepoint. No result may tell where a batch begins, so
-//! deferred keys are checked after each run. A [`Manner`] says what becomes of a run that fails.
+//! deferred keys are checked after each run. A [`RunMode`] says what becomes of a run that fails.
 
 mod operations;
 mod selected;
@@ -37,7 +37,7 @@ const TIMERS_PER_ENTRY: usize = 1000;
 
 /// What differs between a leader that runs an entry for all, and a copy that runs it for itself.
 /// `place` is the number of a run in its entry.
-pub(crate) trait Manner {
+pub(crate) trait RunMode {
     /// Why the entry has no result.
     type Stop: From<rusqlite::Error>;
 
@@ -94,7 +94,7 @@ impl Plans {
 /// The entry that is being applied.
 pub(crate) struct Step<'a, M> {
     tables: &'a mut Tables,
-    manner: &'a mut M,
+    mode: &'a mut M,
     plans: &'a mut Plans,
     rules: &'a dyn Rules,
     index: u64,
@@ -118,10 +118,10 @@ pub(crate) struct Step<'a, M> {
     traceback: Option<String>,
 }
 
-impl<'a, M: Manner> Step<'a, M> {
+impl<'a, M: RunMode> Step<'a, M> {
     pub(crate) fn new(
         tables: &'a mut Tables,
-        manner: &'a mut M,
+        mode: &'a mut M,
         plans: &'a mut Plans,
         rules: &'a dyn Rules,
         index: u64,
@@ -130,7 +130,7 @@ impl<'a, M: Manner> Step<'a, M> {
         let writes = Xxh3::new();
         Self {
             tables,
-            manner,
+            mode,
             plans,
             rules,
             index,
@@ -202,13 +202,17 @@ impl<'a, M: Manner> Step<'a, M> {
 
     /// Afterwards the node's own tables have the first schema or the present one.
     fn fit_own_tables(&self) -> rusqlite::Result<()> {
-        let Tables { sql, cluster, level, declaration, proofs, .. } = &*self.tables;
+        let Tables { sql, cluster, level, declaration, replay_checks, .. } = &*self.tables;
         let needed = own_tables::for_entry_at(*level).expect("no entry runs at another level");
         if needed == OwnTables::First || sql.has_present_schema() {
             return Ok(());
         }
-        let run =
-            FirstRun { index: self.index, cluster: *cluster, version: proofs.version, declaration };
+        let run = FirstRun {
+            index: self.index,
+            cluster: *cluster,
+            version: replay_checks.version,
+            declaration,
+        };
         own_tables::widen(sql, &run)
     }
 
@@ -355,7 +359,7 @@ impl<'a, M: Manner> Step<'a, M> {
         let args = to_raw_value(&json!({})).expect("it is empty");
         let (run, place) = (self.new_run(Kind::Timer, SQL_QUERY, &args), self.place);
         let refusal = |why| Refusal::new("SqlError", why);
-        if let Some(End::Failed(why)) = self.manner.known_end(self.tables, &run, place) {
+        if let Some(End::Failed(why)) = self.mode.known_end(self.tables, &run, place) {
             return Ok(refusal(why).into_result());
         }
         let sql = &self.tables.sql;
@@ -375,7 +379,7 @@ impl<'a, M: Manner> Step<'a, M> {
             Err(Failure::Rejected { detail, .. }) => refusal(detail),
             Err(Failure::TimeIsOver) => refusal("it was interrupted".to_owned()),
         };
-        self.manner.undo_run(sql, &run, place, &End::Refused(refusal.clone()))?;
+        self.mode.undo_run(sql, &run, place, &End::Refused(refusal.clone()))?;
         Ok(refusal.into_result())
     }
 
@@ -386,7 +390,7 @@ impl<'a, M: Manner> Step<'a, M> {
         let (mut fired, mut failures) = (0, 0);
         while fired < TIMERS_PER_ENTRY
             && failures < FAILURES_PER_ENTRY
-            && (fired == 0 || self.manner.may_fire_more(self.tables))
+            && (fired == 0 || self.mode.may_fire_more(self.tables))
             && let Some(mut timer) =
                 work::take_due(&self.tables.sql, self.index, self.time_ms, self.budget.takes_any())?
         {
@@ -500,7 +504,7 @@ impl<'a, M: Manner> Step<'a, M> {
             End::Refused(it) if is_mistake(&it) => format!("{}: {}", it.error, it.detail),
             End::Refused(Refusal { detail, .. }) => {
                 let work = task.describe(cluster, index, time_ms, Some(detail));
-                self.manner.note_refused(self.tables, work);
+                self.mode.note_refused(self.tables, work);
                 return Ok(false);
             }
             End::Raised(error) | End::Failed(error) => error,
@@ -514,14 +518,14 @@ impl<'a, M: Manner> Step<'a, M> {
         self.writes.update(task.id(cluster).as_bytes());
         let work = task.describe(cluster, index, time_ms, Some(error));
         tracing::warn!(index, "{}", kept(&work));
-        Ok(self.manner.note_failed(self.tables, task.at, work)?)
+        Ok(self.mode.note_failed(self.tables, task.at, work)?)
     }
 
     /// Calls the program. Unless that ends with a value, nothing has changed.
     fn run(&mut self, run: &Run<'_>) -> Result<End, M::Stop> {
         let place = self.place;
         (self.place, self.traceback, self.has_timed_out) = (place + 1, None, false);
-        if let Some(end) = self.manner.known_end(self.tables, run, place) {
+        if let Some(end) = self.mode.known_end(self.tables, run, place) {
             return Ok(end);
         }
         let Tables { sql, cluster, limit, storage, .. } = &*self.tables;
@@ -545,13 +549,13 @@ impl<'a, M: Manner> Step<'a, M> {
         let Answers { number, mut woken, writes, has_planned, is_overloaded, .. } = answers;
         self.is_overloaded = is_overloaded;
         self.has_timed_out = matches!(ran, Ran::Slow | Ran::Broken(Broken::Hangs));
-        let end = self.manner.judge(self.tables, run, place, ran)?;
+        let end = self.mode.judge(self.tables, run, place, ran)?;
         let sql = &self.tables.sql;
         if let Some(tables) = &mut self.tried {
             tables.extend(sql.journal.borrow().iter().flat_map(Journal::tables_of_run));
         }
         if !matches!(end, End::Value(_)) || self.tried.is_some() {
-            return self.manner.undo_run(sql, run, place, &end).map(|()| end);
+            return self.mode.undo_run(sql, run, place, &end).map(|()| end);
         }
         self.number = number;
         self.woken.append(&mut woken);

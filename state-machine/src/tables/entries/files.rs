@@ -29,7 +29,7 @@ impl Tables {
         self.database().note_schema();
         self.agenda.wake_at_ms = work::next_due(&self.sql)?;
         self.agenda.effects = work::count_effects(&self.sql)?;
-        self.proofs.look(&self.sql)
+        self.replay_checks.look(&self.sql)
     }
 
     /// Call it when the writer has opened another file.

@@ -6,17 +6,17 @@
 //! | `once` | the leader runs entries in a transaction that stays open |
 //! | `repeat` | each copy executes the statements that an entry has written, without the program |
 //! | `admission` | tables that have run without the edition call no program |
-//! | `deeds` | what an entry has done, for a dry run |
-//! | `proof` | replays the workflows that wait, in a trial and at a switch |
+//! | `recorded_changes` | what an entry has done, for a dry run |
+//! | `replay_check` | replays the workflows that wait, in a trial and at a switch |
 //! | `files` | syncs, and how the tables go on in another file |
 
 mod admission;
-mod deeds;
 pub(super) mod entry;
 mod files;
 mod once;
-mod proof;
+mod recorded_changes;
 mod repeat;
+mod replay_check;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -30,9 +30,9 @@ use protocol::machine::timers::{Listing, Selection};
 use protocol::tables::execution::PausedSince;
 
 use self::admission::Admission;
-pub(crate) use self::once::Terms;
-use self::proof::Proofs;
-pub use self::proof::note_trial;
+pub(crate) use self::once::RunOptions;
+use self::replay_check::ReplayChecks;
+pub use self::replay_check::note_trial;
 use super::old_levels::pages;
 use super::reads::Database;
 use super::schema::{CheckedMigrations, Declaration, migrations, schedules};
@@ -40,7 +40,7 @@ use super::sql::{Sql, disk, failure};
 use super::storage::{OPENING, Storage, file};
 use super::work::numbers::Remembered;
 use super::work::origins::Paused;
-use super::work::{self, EffectTerms, given_up, workflows};
+use super::work::{self, EffectOptions, given_up, workflows};
 use crate::machine::mishaps::Mishaps;
 use crate::machine::{Agenda, Callers, Effect, LogId, MachineError, Position};
 
@@ -57,7 +57,7 @@ pub(crate) struct Tables {
     pub(super) time_ms: u64,
     /// Whether the program has a migration that the tables lack.
     pub(super) is_behind: bool,
-    pub(crate) proofs: Proofs,
+    pub(crate) replay_checks: ReplayChecks,
     admission: Admission,
     /// The time of the last edit that the node has run itself.
     edited_ms: Option<u64>,
@@ -109,7 +109,7 @@ impl Tables {
             applied: LogId::default(),
             time_ms: 0,
             is_behind: false,
-            proofs: Proofs::default(),
+            replay_checks: ReplayChecks::default(),
             admission: Admission::default(),
             edited_ms: None,
             checked_migrations: CheckedMigrations::default(),
@@ -145,7 +145,7 @@ impl Tables {
         self.database().announcer.everything();
         self.admission.forget_old_times();
         self.declaration = declaration;
-        self.proofs.look(&self.sql).map_err(failure("reading the workflows"))
+        self.replay_checks.look(&self.sql).map_err(failure("reading the workflows"))
     }
 
     /// Forgets what another version of the program has done.
@@ -213,7 +213,7 @@ impl Tables {
     pub(crate) fn agenda(&self) -> Agenda {
         let wake_at_ms = if !self.is_admitted() {
             (self.is_behind || self.is_admission_due()).then_some(0)
-        } else if self.is_behind || self.proofs.is_due {
+        } else if self.is_behind || self.replay_checks.is_due {
             Some(0)
         } else {
             self.agenda.wake_at_ms
@@ -253,17 +253,17 @@ impl Tables {
     ///
     /// Tables that are not admitted allow no try, because they would refuse its outcome. `raft` may not know that yet: it has
     /// attached to empty tables, and has then filled them from a snapshot or an old log.
-    pub(crate) fn terms_of_effect(
+    pub(crate) fn options_of_effect(
         &self,
         at: Position,
         number: u32,
         now_ms: u64,
-    ) -> Result<EffectTerms, MachineError> {
+    ) -> Result<EffectOptions, MachineError> {
         if let Some(step) = self.step_to_admission() {
             return Err(MachineError::Program(step));
         }
 
-        self.committed(|sql| work::terms_of_effect(sql, at, number, now_ms))
+        self.committed(|sql| work::options_of_effect(sql, at, number, now_ms))
             .map_err(failure("reading an effect"))
     }
 

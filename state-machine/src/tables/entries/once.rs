@@ -2,7 +2,7 @@
 //! stays open until the log says whether they count, so nobody sees a run that does not.
 //!
 //! Each run is a savepoint. An exception or a timeout is a result, at the price of a refusal. The death of
-//! the program is none, because this machine may be the cause: the log notes a *setback*, and the run gets one more try.
+//! the program is none, because this machine may be the cause: the log notes an *aborted run*, and the run gets one more try.
 //! The same holds for a full disk.
 
 use std::time::Duration;
@@ -11,13 +11,13 @@ use prost::Message;
 use protocol::level::FLOOR;
 use protocol::machine::failure::one_line;
 use protocol::machine::timers::Work;
-use protocol::tables::execution::{self, Cause, Setback};
+use protocol::tables::execution::{self, AbortedRun, Cause};
 use protocol::tables::rejection::Rejection;
 
-use super::entry::{Manner, Plans, Step};
-use super::proof::Unproven;
+use super::entry::{Plans, RunMode, Step};
 use super::repeat::{self, Uncommitted, Unrepeated};
-use super::{Tables, deeds};
+use super::replay_check::Unproven;
+use super::{Tables, recorded_changes};
 use crate::machine::{CommandResult, Entry, MachineError, Position, is_work};
 use crate::tables::sql::{Journal, Secret, Sql, disk, drawn_key, failure};
 use crate::tables::work::{self, Broken, End, Ran, Rules, Run, too_slow};
@@ -26,12 +26,12 @@ use crate::tables::{reads::wal, schema::migrations};
 /// No further entry begins after so many bytes of results and writes (1 MiB).
 const BATCH_BYTES: usize = 1 << 20;
 
-/// On what terms a batch runs.
+/// How a batch runs.
 #[derive(Clone, Copy)]
-pub(crate) struct Terms<'a> {
+pub(crate) struct RunOptions<'a> {
     pub(crate) rules: &'a dyn Rules,
     /// These runs fail without the program.
-    pub(crate) given_up: &'a [Setback],
+    pub(crate) given_up: &'a [AbortedRun],
     /// No further entry begins after this time.
     pub(crate) budget: Duration,
     /// Of the disk of the tables.
@@ -39,11 +39,11 @@ pub(crate) struct Terms<'a> {
     /// The time since the batch has begun, by the clock of the program.
     pub(crate) elapsed: &'a dyn Fn() -> Duration,
     /// For the one entry of a dry run.
-    pub(crate) wants_deeds: bool,
+    pub(crate) records_changes: bool,
 }
 
 struct Once<'a> {
-    terms: Terms<'a>,
+    options: RunOptions<'a>,
     /// The entries that have ended.
     done: Uncommitted,
     /// What the program has refused in the present entry.
@@ -52,11 +52,11 @@ struct Once<'a> {
     broken: Option<String>,
     /// The last run of the present entry that has called the program, and its timer or effect.
     last_run: Option<(u64, Option<String>)>,
-    deeds: Option<String>,
+    recorded_changes: Option<String>,
 }
 
 enum Stop {
-    Setback(Setback),
+    AbortedRun(AbortedRun),
     Machine(MachineError),
 }
 
@@ -70,31 +70,31 @@ impl Tables {
     /// Runs the entries that follow the last applied one. Also returns why the program must start again.
     pub(crate) fn run_once(
         &mut self,
-        terms: Terms<'_>,
+        options: RunOptions<'_>,
         entries: &[Entry],
     ) -> Result<(execution::Ran, Option<String>), MachineError> {
         assert!(self.level >= FLOOR, "the entries of older levels are only repeated");
 
         let mut once = Once {
-            terms,
+            options,
             done: Uncommitted::default(),
             refused: Vec::new(),
             broken: None,
             last_run: None,
-            deeds: None,
+            recorded_changes: None,
         };
         let mut ran =
             execution::Ran { last_index: self.applied.index, ..execution::Ran::default() };
         let outcome = once.run_all(self, entries, &mut ran);
         self.sql.journal.take();
-        if terms.free_bytes.is_some() {
+        if options.free_bytes.is_some() {
             disk::limit_growth(&self.sql.db, None).map_err(failure("writing the tables"))?;
         }
         if let Err(stop) = outcome {
             // The entries before this one keep their results. This copy then repeats them like any other.
             self.undo().map_err(failure("undoing a batch"))?;
-            ran.setback = Some(match (stop, once.last_run) {
-                (Stop::Setback(setback), _) => setback,
+            ran.aborted_run = Some(match (stop, once.last_run) {
+                (Stop::AbortedRun(aborted_run), _) => aborted_run,
                 (Stop::Machine(error), Some((entry, work))) if error.is_disk_full() => {
                     // The undone pages may have taken the room that the log needs for this note.
                     wal::shrink(&self.sql);
@@ -103,16 +103,16 @@ impl Tables {
                 (Stop::Machine(error), _) => return Err(error),
             });
         }
-        ran.deeds = once.deeds;
+        ran.recorded_changes = once.recorded_changes;
         // Each copy would otherwise repeat other writes than the leader commits.
         assert_eq!(ran.runs.len(), once.done.writes.len(), "each result has its writes");
 
-        if terms.wants_deeds {
+        if options.records_changes {
             self.undo().map_err(failure("undoing a batch"))?;
         } else {
             // If its transaction had ended, the leader would have rows that the log may never get.
             let is_open = !self.sql.db.is_autocommit();
-            assert!(is_open || ran.setback.is_some(), "a run stays uncommitted");
+            assert!(is_open || ran.aborted_run.is_some(), "a run stays uncommitted");
             self.uncommitted = Some(once.done);
         }
         Ok((ran, once.broken))
@@ -123,16 +123,21 @@ fn with_journal<T>(sql: &Sql, change: impl FnOnce(&mut Journal) -> T) -> T {
     change(sql.journal.borrow_mut().as_mut().expect("an entry is running"))
 }
 
-fn setback(entry: u64, work: Option<&str>, cause: Cause, reason: &str) -> Stop {
+fn aborted_run(entry: u64, work: Option<&str>, cause: Cause, reason: &str) -> Stop {
     // The error of a migration can end with what to write. A test and a dry run show all of it, and a node cuts it for the log.
     let reason = if cause == Cause::Migrations { reason.to_owned() } else { one_line(reason) };
-    Stop::Setback(Setback { entry, work: work.map(str::to_owned), cause: cause.into(), reason })
+    Stop::AbortedRun(AbortedRun {
+        entry,
+        work: work.map(str::to_owned),
+        cause: cause.into(),
+        reason,
+    })
 }
 
-fn no_room(entry: u64, work: Option<String>) -> Setback {
+fn no_room(entry: u64, work: Option<String>) -> AbortedRun {
     let reason = format!("the writes of entry {entry} do not fit on the leader's disk");
     let reason = Rejection::NoRoom(reason.into()).to_string();
-    Setback { entry, work, cause: Cause::Machine.into(), reason }
+    AbortedRun { entry, work, cause: Cause::Machine.into(), reason }
 }
 
 impl Once<'_> {
@@ -150,8 +155,8 @@ impl Once<'_> {
 
         tables.follow_level();
         tables.sql.order("BEGIN IMMEDIATE")?;
-        if self.terms.free_bytes.is_some() {
-            disk::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
+        if self.options.free_bytes.is_some() {
+            disk::limit_growth(&tables.sql.db, self.options.free_bytes)?;
         }
         let (mut plans, mut bytes) = (Plans::of(&tables.agenda), 0);
         for (index, entry) in (tables.applied.index + 1..).zip(entries) {
@@ -161,7 +166,7 @@ impl Once<'_> {
                 ran.runs.push(run);
             }
             ran.last_index = index;
-            let is_late = (self.terms.elapsed)() >= self.terms.budget;
+            let is_late = (self.options.elapsed)() >= self.options.budget;
             if !ran.runs.is_empty() && (is_late || bytes >= BATCH_BYTES || self.broken.is_some()) {
                 break;
             }
@@ -182,7 +187,7 @@ impl Once<'_> {
         let unfinished = tables.sql.journal.replace(Some(Journal::new(time_ms, tables.level)));
         assert!(unfinished.is_none(), "the journal of the entry before {index} is still open");
 
-        if tables.proofs.is_other_version && tables.may_call_program() {
+        if tables.replay_checks.is_other_version && tables.may_call_program() {
             self.prove(tables, index, time_ms)?;
             plans.wake_at_ms = work::next_due(&tables.sql)?;
         }
@@ -190,15 +195,20 @@ impl Once<'_> {
             // They run before any command, and no caller could be refused in their place.
             disk::limit_growth(&tables.sql.db, None)?;
             migrate(tables, index, time_ms)?;
-            disk::limit_growth(&tables.sql.db, self.terms.free_bytes)?;
+            disk::limit_growth(&tables.sql.db, self.options.free_bytes)?;
         }
         tables.check_edition().map_err(|error| unmigrated(index, error))?;
-        let start = self.terms.wants_deeds.then(|| deeds::Start::here(&tables.sql)).transpose()?;
-        let rules = self.terms.rules;
+        let start = self
+            .options
+            .records_changes
+            .then(|| recorded_changes::Start::here(&tables.sql))
+            .transpose()?;
+        let rules = self.options.rules;
         let result: CommandResult =
             Step::new(tables, self, plans, rules, index, time_ms).apply(entry)?.0;
         let writes = tables.sql.journal.take().expect("it was begun above").finish();
-        self.deeds = start.and_then(|start| start.deeds(tables, index, &writes));
+        self.recorded_changes =
+            start.and_then(|start| start.recorded_changes(tables, index, &writes));
         self.done.changes.add(&writes);
         self.done.refused.append(&mut self.refused);
         let run = execution::Run::new(index, result, writes.encode_to_vec().into());
@@ -208,19 +218,19 @@ impl Once<'_> {
 
     /// A version whose workflows do not fit is like one whose migrations fail: the cluster goes back.
     fn prove(&mut self, tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
-        let reason = match tables.prove_at_switch(self.terms.rules, (index, time_ms)) {
+        let reason = match tables.prove_at_switch(self.options.rules, (index, time_ms)) {
             Ok(None) => return Ok(()),
             Ok(Some(unfit)) => unfit,
             Err(Unproven::Tables(error)) => return Err(error.into()),
             Err(broken @ Unproven::Program(..)) => {
                 let reason = self.broken.insert(broken.to_string());
-                if self.terms.given_up.iter().all(|it| it.entry != index) {
-                    return Err(setback(index, Some("the proof"), Cause::Machine, reason));
+                if self.options.given_up.iter().all(|it| it.entry != index) {
+                    return Err(aborted_run(index, Some("the proof"), Cause::Machine, reason));
                 }
                 reason.clone()
             }
         };
-        Err(setback(index, None, Cause::Migrations, &reason))
+        Err(aborted_run(index, None, Cause::Migrations, &reason))
     }
 
     /// `OR ROLLBACK` and an interrupted write end the whole transaction. The runs before keep their
@@ -237,7 +247,7 @@ impl Once<'_> {
         repeat().map_err(|error| match error {
             Unrepeated::Machine(error) => Stop::Machine(error),
             Unrepeated::Differs { .. } => {
-                setback(run.index, run.work, Cause::Machine, &error.to_string())
+                aborted_run(run.index, run.work, Cause::Machine, &error.to_string())
             }
         })
     }
@@ -256,19 +266,19 @@ fn migrate(tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
 
 fn unmigrated(index: u64, error: MachineError) -> Stop {
     if let MachineError::Program(reason) = &error {
-        setback(index, None, Cause::Migrations, reason)
+        aborted_run(index, None, Cause::Migrations, reason)
     } else {
         Stop::Machine(error)
     }
 }
 
-impl Manner for Once<'_> {
+impl RunMode for Once<'_> {
     type Stop = Stop;
 
     fn known_end(&mut self, _: &Tables, run: &Run<'_>, _: u64) -> Option<End> {
-        let is_of_run = |it: &&Setback| (it.entry, it.work.as_deref()) == (run.index, run.work);
+        let is_of_run = |it: &&AbortedRun| (it.entry, it.work.as_deref()) == (run.index, run.work);
         let end =
-            self.terms.given_up.iter().find(is_of_run).map(|it| End::Failed(it.reason.clone()));
+            self.options.given_up.iter().find(is_of_run).map(|it| End::Failed(it.reason.clone()));
         self.last_run = end.is_none().then(|| (run.index, run.work.map(str::to_owned)));
         end
     }
@@ -278,10 +288,10 @@ impl Manner for Once<'_> {
             Ran::Ended(End::Value(_))
                 if !disk::fits_into_log(
                     with_journal(&tables.sql, |it| it.run_bytes()),
-                    self.terms.free_bytes,
+                    self.options.free_bytes,
                 ) =>
             {
-                return Err(Stop::Setback(no_room(run.index, run.work.map(str::to_owned))));
+                return Err(Stop::AbortedRun(no_room(run.index, run.work.map(str::to_owned))));
             }
             Ran::Ended(end) => return Ok(end),
             Ran::Slow => (Cause::Time, too_slow(tables.limit)),
@@ -295,7 +305,7 @@ impl Manner for Once<'_> {
         if cause == Cause::Time && run.work.is_none() {
             return Ok(End::Failed(reason));
         }
-        Err(setback(run.index, run.work, cause, &reason))
+        Err(aborted_run(run.index, run.work, cause, &reason))
     }
 
     fn undo_run(&mut self, sql: &Sql, run: &Run<'_>, _: u64, _: &End) -> Result<(), Stop> {
@@ -308,9 +318,9 @@ impl Manner for Once<'_> {
     }
 
     fn may_fire_more(&self, tables: &Tables) -> bool {
-        (self.terms.elapsed)() < tables.limit
+        (self.options.elapsed)() < tables.limit
             && with_journal(&tables.sql, |it| {
-                !it.is_full() && disk::fits_into_log(it.bytes(), self.terms.free_bytes)
+                !it.is_full() && disk::fits_into_log(it.bytes(), self.options.free_bytes)
             })
     }
 

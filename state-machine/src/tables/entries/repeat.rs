@@ -139,7 +139,7 @@ impl Tables {
 
         // The last step of an import, and the search for old times, can take as long as a migration.
         let imports = self.edited_ms.is_some_and(|at| self.time_ms.abs_diff(at) < import::IDLE_MS);
-        let is_slow = self.is_behind || self.proofs.is_due || imports || !self.is_admitted();
+        let is_slow = self.is_behind || self.replay_checks.is_due || imports || !self.is_admitted();
         let patience = LIMITS_OF_ENTRY * self.limit + u32::from(is_slow) * migrations::LIMIT;
         let agenda = self.agenda();
         Ok(Repeated {
@@ -190,8 +190,8 @@ impl Tables {
                 agenda.effects.saturating_add_signed(changes.effects)
             };
         }
-        if self.proofs.is_other_version {
-            self.proofs.look(sql)?;
+        if self.replay_checks.is_other_version {
+            self.replay_checks.look(sql)?;
         }
         sql.order("COMMIT")?;
         if changes.has_migrated && self.time_ms > 0 {

@@ -13,7 +13,7 @@ use protocol::machine::timers::Work;
 use super::own_tables;
 use crate::machine::{CommandResult, Entry, LogId, MAX_TRACES, MachineError, Position, is_work};
 use crate::tables::entries::Tables;
-use crate::tables::entries::entry::{Manner, Plans, Step, kept};
+use crate::tables::entries::entry::{Plans, RunMode, Step, kept};
 use crate::tables::sql::{Sql, failure};
 use crate::tables::work::{self, Broken, End, Kind, Ran, Rules, Run, seed, too_slow};
 use crate::tables::{schema::migrations, storage::file::store_position};
@@ -171,7 +171,7 @@ impl Tables {
     }
 }
 
-impl Manner for Ended {
+impl RunMode for Ended {
     type Stop = Stop;
 
     fn known_end(&mut self, tables: &Tables, run: &Run<'_>, place: u64) -> Option<End> {

@@ -47,7 +47,7 @@ fn convert_times(node: &mut Node) {
 #[test]
 fn no_effect_begins_before_the_tables_are_admitted() {
     let mut node = opened_with(Claim::Named);
-    let begin = |node: &Node| node.tables.terms_of_effect(Position(1, 0), 1, NOON_MS).map(drop);
+    let begin = |node: &Node| node.tables.options_of_effect(Position(1, 0), 1, NOON_MS).map(drop);
 
     node.event(&Event::default()).unwrap();
     assert!(begin(&node).unwrap_err().to_string().contains("UPDATE \"t\" SET \"v\""));

@@ -34,19 +34,19 @@ impl Pair {
         entry.header.time_ms = self.leader.time_ms;
         let mut given_up = Vec::new();
         let ran = loop {
-            let terms = Terms {
+            let options = RunOptions {
                 rules: &Script,
                 given_up: &given_up,
                 budget: Duration::MAX,
                 free_bytes: self.free_bytes,
                 elapsed: &Duration::default,
-                wants_deeds: false,
+                records_changes: false,
             };
             let mut ran =
-                self.leader.tables.run_once(terms, std::slice::from_ref(&entry)).unwrap().0;
-            let Some(setback) = ran.setback.take() else { break ran };
-            assert!(given_up.is_empty(), "{setback:?}");
-            given_up.push(setback);
+                self.leader.tables.run_once(options, std::slice::from_ref(&entry)).unwrap().0;
+            let Some(aborted_run) = ran.aborted_run.take() else { break ran };
+            assert!(given_up.is_empty(), "{aborted_run:?}");
+            given_up.push(aborted_run);
         };
         let (index, writes) = (ran.last_index, ran.runs[0].writes.clone());
         let writes = vec![EntryWrites { index, writes, may_differ: false }];

@@ -175,20 +175,20 @@ fn leader_whose_last_step_does_not_count_has_its_empty_tables_again() {
     steps[..2].iter().for_each(|it| drop(pair.step(it.clone()).unwrap()));
     let mut entry = Entry::with_event(&Event::default(), NOON_MS);
     entry.command = Edit::Import { id: 1, number: 2, step: Step::Finish }.encode();
-    let terms = Terms {
+    let options = RunOptions {
         rules: &Script,
         given_up: &[],
         budget: Duration::MAX,
         free_bytes: None,
         elapsed: &Duration::default,
-        wants_deeds: false,
+        records_changes: false,
     };
     let mut later = Entry::with_command(call(json!([
         "INSERT INTO customers (name) VALUES ('bob')",
         "SELECT count(*) FROM customers"
     ])));
     later.header.time_ms = NOON_MS;
-    let ran = pair.leader.tables.run_once(terms, &[entry, later]).unwrap().0;
+    let ran = pair.leader.tables.run_once(options, &[entry, later]).unwrap().0;
     assert_eq!(text(&ran.runs[1].result()), "[[2]]");
     assert_eq!(text(&pair.command(&call(json!([CUSTOMERS])))), "[]");
     pair.step(Step::Finish).unwrap();

@@ -5,7 +5,7 @@ use protocol::machine::versions::Version;
 use protocol::tables::edits::Edit;
 use protocol::tables::execution;
 use protocol::tables::inspection::WorkKind;
-use protocol::tables::proof::Proof;
+use protocol::tables::replay_check::ReplayCheck;
 use rusqlite::params;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -104,7 +104,7 @@ fn waiting_work_of_each_old_schema_is_listed_and_proven_without_a_new_entry() {
         assert_eq!((agenda.wake_at_ms, agenda.effects), (Some(NOON_MS + 5), 1));
         assert_eq!(tables.timers(&Selection::first(9, 9)).unwrap().waiting[0].id, "1-0");
         assert_eq!(tables.effects(Position::default(), 9).unwrap()[0].id, "1-1-e");
-        assert_eq!(tables.terms_of_effect(Position(1, 1), 1, 0).unwrap().id.unwrap(), "e");
+        assert_eq!(tables.options_of_effect(Position(1, 1), 1, 0).unwrap().id.unwrap(), "e");
         assert!(node.query(&call(json!([{"workflow": "a"}]))).contains("running"));
 
         let mut kinds = Vec::new();
@@ -115,8 +115,8 @@ fn waiting_work_of_each_old_schema_is_listed_and_proven_without_a_new_entry() {
         tables.visit_work(&mut note).unwrap();
         assert_eq!(kinds, [WorkKind::Effect, WorkKind::Timer]);
 
-        let proof = tables.go_on_proving(&Script, Proof::default()).unwrap();
-        assert_eq!((proof.count, proof.first_unfit), (1, None));
+        let replay_check = tables.go_on_proving(&Script, ReplayCheck::default()).unwrap();
+        assert_eq!((replay_check.count, replay_check.first_unfit), (1, None));
         assert!(!tables.sql.has_present_schema());
     }
 }
@@ -126,7 +126,7 @@ fn first_run_widens_each_old_schema_also_if_it_begins_twice_and_brings_a_version
     for level in [12, 13] {
         let [mut leader, mut copy] = standing_at(level);
         leader.tables.note_level(level::KNOWN);
-        leader.tables.proofs.version = Some(Version(2));
+        leader.tables.replay_checks.version = Some(Version(2));
         leader.tables.serve(declaration(&[SCHEMA, SEARCH, "CREATE TABLE new (a)"])).unwrap();
         leader.time_ms += 5;
 

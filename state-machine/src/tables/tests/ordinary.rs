@@ -35,7 +35,7 @@ impl Pair {
             return self.run_on_each_copy(commands);
         }
         let ran = run(&mut self.leader, commands);
-        assert!(ran.setback.is_none(), "{:?}", ran.setback);
+        assert!(ran.aborted_run.is_none(), "{:?}", ran.aborted_run);
         commit_on_all([&mut self.leader, &mut self.copy], &ran);
         results(&ran)
     }

@@ -11,17 +11,17 @@ pub(super) fn copy() -> Node {
     Node { tables, time_ms: NOON_MS, directory }
 }
 
-fn run_with(node: &mut Node, given_up: &[Setback], commands: &[String]) -> Ran {
+fn run_with(node: &mut Node, given_up: &[AbortedRun], commands: &[String]) -> Ran {
     let entries = node.entries(commands);
-    let terms = Terms {
+    let options = RunOptions {
         rules: &Script,
         given_up,
         budget: Duration::MAX,
         free_bytes: Some(0),
         elapsed: &Duration::default,
-        wants_deeds: false,
+        records_changes: false,
     };
-    node.tables.run_once(terms, &entries).unwrap().0
+    node.tables.run_once(options, &entries).unwrap().0
 }
 
 pub(super) fn run(node: &mut Node, commands: &[Value]) -> Ran {
@@ -139,11 +139,11 @@ fn death_of_the_program_is_no_result_until_its_run_is_given_up() {
     let (mut leader, mut copy) = (Node::new(), copy());
     let ran =
         run(&mut leader, &[json!([insert(1)]), json!([insert(2), "die"]), json!([insert(3)])]);
-    let setback = ran.setback.clone().unwrap();
-    assert_eq!((ran.last_index, setback.entry, setback.cause()), (1, 2, Cause::Machine));
+    let aborted_run = ran.aborted_run.clone().unwrap();
+    assert_eq!((ran.last_index, aborted_run.entry, aborted_run.cause()), (1, 2, Cause::Machine));
     commit_on_all([&mut leader, &mut copy], &ran);
     let rest = [json!([insert(2), "die"]), json!([insert(3)])].map(call);
-    let ran = run_with(&mut leader, &[setback], &rest);
+    let ran = run_with(&mut leader, &[aborted_run], &rest);
     commit_on_all([&mut leader, &mut copy], &ran);
     assert!(results(&ran)[0].starts_with("not applied"));
     assert_eq!(rows(&copy), "1 3");
@@ -200,10 +200,10 @@ fn writes_that_do_not_fit_get_another_try_and_are_then_refused_as_no_room() {
     leader.tables.serve(declaration(&schema)).unwrap();
     let commands = [json!([insert(1)]), json!([insert(2), fill]), json!([insert(3)])].map(call);
     let ran = run_with(&mut leader, &[], &commands);
-    let setback = ran.setback.clone().unwrap();
-    assert_eq!((ran.last_index, setback.entry, setback.cause()), (1, 2, Cause::Machine));
+    let aborted_run = ran.aborted_run.clone().unwrap();
+    assert_eq!((ran.last_index, aborted_run.entry, aborted_run.cause()), (1, 2, Cause::Machine));
     commit_on_all([&mut leader, &mut copy], &ran);
-    let ran = run_with(&mut leader, &[setback], &commands[1..]);
+    let ran = run_with(&mut leader, &[aborted_run], &commands[1..]);
     commit_on_all([&mut leader, &mut copy], &ran);
     assert!(results(&ran)[0].starts_with("no room for writes: "), "{:?}", results(&ran));
     assert_eq!(rows(&copy), "1 3");
@@ -226,7 +226,7 @@ fn command_that_hangs_or_sends_too_much_fails_at_once_and_is_not_called_an_excep
         let ran = run(&mut leader, &[json!(asks)]);
         commit_on_all([&mut leader, &mut copy], &ran);
         assert!(results(&ran)[0].starts_with(error), "{:?}", results(&ran));
-        assert_eq!((rows(&copy), ran.setback), (String::new(), None));
+        assert_eq!((rows(&copy), ran.aborted_run), (String::new(), None));
     }
 }
 
@@ -269,15 +269,15 @@ fn caught_error_of_a_statement_whose_table_is_gone_is_the_same_on_a_new_copy() {
     entry[0].header.time_ms = NOON_MS;
     for migrations in [&[SCHEMA][..], &[SCHEMA, "DROP TABLE child"]] {
         leader.tables.serve(declaration(migrations)).unwrap();
-        let terms = Terms {
+        let options = RunOptions {
             rules: &Catches,
             given_up: &[],
             budget: Duration::MAX,
             free_bytes: None,
             elapsed: &Duration::default,
-            wants_deeds: false,
+            records_changes: false,
         };
-        let ran = leader.tables.run_once(terms, &entry).unwrap().0;
+        let ran = leader.tables.run_once(options, &entry).unwrap().0;
         copy.tables.sql.db.flush_prepared_statement_cache();
         commit_on_all([&mut leader, &mut copy], &ran);
     }
@@ -315,7 +315,10 @@ fn recorded_writes_give_their_rows() {
     );
     let mut copy = copy();
     assert_eq!(
-        commit(&mut copy, &Ran { last_index: 1, runs: vec![run], setback: None, deeds: None }),
+        commit(
+            &mut copy,
+            &Ran { last_index: 1, runs: vec![run], aborted_run: None, recorded_changes: None }
+        ),
         None
     );
     assert_eq!(rows(&copy), "-1 0.5 x y 1E79F9D985E7A59D7CABC51DB746E673 2026-01-01 12:00:00");
@@ -324,10 +327,10 @@ fn recorded_writes_give_their_rows() {
 
 /// Found by review: such writes filled the disk of every log, and then again after each restart.
 #[test]
-fn writes_that_do_not_fit_into_the_log_get_a_setback_although_the_tables_do_not_grow() {
+fn run_whose_writes_do_not_fit_into_the_log_is_aborted_although_the_tables_do_not_grow() {
     let large = json!({"sql": "UPDATE t SET v = length(?)", "values": ["x".repeat(1 << 20)]});
     let ran = run(&mut Node::new(), &[json!([large, large])]);
-    assert!(ran.runs.is_empty() && ran.setback.unwrap().reason.starts_with("no room"));
+    assert!(ran.runs.is_empty() && ran.aborted_run.unwrap().reason.starts_with("no room"));
 }
 
 /// Found by review: SQLite reports it like the limit of growth.
@@ -340,7 +343,7 @@ fn largest_rowid_is_not_taken_for_a_lack_of_room() {
         &mut leader,
         &[json!(["INSERT OR IGNORE INTO a VALUES (9223372036854775807, 1), (NULL, 2)"])],
     );
-    assert!(results(&ran)[0].contains("rowid"), "{:?}", ran.setback);
+    assert!(results(&ran)[0].contains("rowid"), "{:?}", ran.aborted_run);
 }
 
 /// Found by review: each client that may read can send SQL.

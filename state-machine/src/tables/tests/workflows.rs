@@ -45,15 +45,15 @@ fn run_event(node: &mut Node, rules: &dyn Rules, event: &Event) -> Ran {
 
 fn run_entry(node: &mut Node, rules: &dyn Rules, mut entry: Entry) -> Ran {
     entry.header.time_ms = node.time_ms;
-    let terms = Terms {
+    let options = RunOptions {
         rules,
         given_up: &[],
         budget: Duration::MAX,
         free_bytes: None,
         elapsed: &Duration::default,
-        wants_deeds: false,
+        records_changes: false,
     };
-    node.tables.run_once(terms, &[entry]).unwrap().0
+    node.tables.run_once(options, &[entry]).unwrap().0
 }
 
 pub(super) fn start(id: &str, waits: &[Value]) -> Value {
@@ -141,7 +141,7 @@ fn waiting_work_keeps_its_id_when_the_level_rises_also_if_that_entry_begins_twic
     let new = results(&ran)[1].replace('"', "");
     assert_eq!(waiting_effects(&copy), ["1-0-00000007".to_owned(), format!("4-0-{new}")]);
     let for_receiver =
-        [1, 4].map(|entry| copy.tables.terms_of_effect(Position(entry, 0), 1, 0).unwrap().id);
+        [1, 4].map(|entry| copy.tables.options_of_effect(Position(entry, 0), 1, 0).unwrap().id);
     assert_eq!(for_receiver, [None, Some(new)]);
 }
 
@@ -189,7 +189,7 @@ fn backlog_refuses_no_command() {
 fn switch_proves_the_workflows_that_have_moved_since_the_trial() {
     let (mut leader, mut copy) = (Node::new(), copy());
     let serve = |node: &mut Node, version| {
-        (node.tables.proofs.version, node.tables.proofs.can_go_back) =
+        (node.tables.replay_checks.version, node.tables.replay_checks.can_go_back) =
             (Some(Version(version)), true);
         node.tables.serve(declaration(&[SCHEMA])).unwrap();
     };
@@ -206,13 +206,13 @@ fn switch_proves_the_workflows_that_have_moved_since_the_trial() {
     assert_eq!(leader.tables.agenda().wake_at_ms, Some(0));
     for (version, entry) in [(2, 1), (3, 2)] {
         note(&leader, version, entry);
-        let setback = run_event(&mut leader, &Reversed, &Event::default()).setback.unwrap();
-        assert_eq!(setback.cause(), Cause::Migrations);
+        let aborted_run = run_event(&mut leader, &Reversed, &Event::default()).aborted_run.unwrap();
+        assert_eq!(aborted_run.cause(), Cause::Migrations);
         assert!(
-            setback.reason.contains("workflow a (flow)")
-                && setback.reason.contains("step 1 was `call run"),
+            aborted_run.reason.contains("workflow a (flow)")
+                && aborted_run.reason.contains("step 1 was `call run"),
             "{}",
-            setback.reason
+            aborted_run.reason
         );
     }
     serve(&mut leader, 1);
@@ -222,22 +222,22 @@ fn switch_proves_the_workflows_that_have_moved_since_the_trial() {
     note(&leader, 2, 2);
     let ran = run_event(&mut leader, &Reversed, &Event::default());
     commit_on_all([&mut leader, &mut copy], &ran);
-    assert_eq!((ran.setback, leader.tables.agenda().wake_at_ms), (None, None));
+    assert_eq!((ran.aborted_run, leader.tables.agenda().wake_at_ms), (None, None));
 }
 
 /// Found by review: after `--load`, the refusal would have stopped all commands for good.
 #[test]
 fn version_without_a_way_back_is_not_refused() {
     let mut leader = Node::new();
-    leader.tables.proofs.version = Some(Version(1));
+    leader.tables.replay_checks.version = Some(Version(1));
     let ran = run(
         &mut leader,
         &[json!([start("a", &[insert(1), json!({"kind": "receive", "name": "Go"})])])],
     );
     commit_on_all([&mut leader, &mut copy()], &ran);
-    leader.tables.proofs.version = Some(Version(2));
+    leader.tables.replay_checks.version = Some(Version(2));
     leader.tables.serve(declaration(&[SCHEMA])).unwrap();
-    assert_eq!(run_event(&mut leader, &Reversed, &Event::default()).setback, None);
+    assert_eq!(run_event(&mut leader, &Reversed, &Event::default()).aborted_run, None);
 }
 
 /// Found by review: after a restore, one more reminder before the charge gave it another id.

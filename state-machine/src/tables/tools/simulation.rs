@@ -20,7 +20,7 @@ use super::migrated::{Kept, SLOW_START};
 use super::{export, test_connection};
 use crate::machine::tables::TablesQuery;
 use crate::machine::{CommandResult, Effect, Entry, Event, MachineError, Position};
-use crate::tables::entries::{Tables, Terms};
+use crate::tables::entries::{RunOptions, Tables};
 use crate::tables::reads::Reader;
 use crate::tables::schema::{Declaration, schedules};
 use crate::tables::sql::Failure;
@@ -229,10 +229,13 @@ impl Simulation<'_> {
         if let Some(effect) =
             effects.into_iter().find(|it| Some(id_for_receiver(it)) == event.effect.as_deref())
         {
-            let terms =
-                self.tables.terms_of_effect(Position::of(&effect.id).unwrap_or_default(), 1, 0)?;
+            let options = self.tables.options_of_effect(
+                Position::of(&effect.id).unwrap_or_default(),
+                1,
+                0,
+            )?;
             match event.result.as_deref().and_then(|it| long_result(it.as_bytes())) {
-                Some(why) if terms.has_reader => {
+                Some(why) if options.has_reader => {
                     return Err(failed(format!(
                         "the effect {} has happened, but {why}",
                         effect.name
@@ -268,17 +271,17 @@ impl Simulation<'_> {
     fn apply(&mut self, mut entry: Entry) -> Result<CommandResult, MachineError> {
         entry.header.time_ms = self.time_ms;
         let term = entry.header.term;
-        let terms = Terms {
+        let options = RunOptions {
             rules: self.rules,
             given_up: &[],
             budget: LIMIT,
             free_bytes: None,
             // How many timers an entry fires must not depend on the speed of the test.
             elapsed: &|| Duration::ZERO,
-            wants_deeds: false,
+            records_changes: false,
         };
-        let (ran, _) = self.tables.run_once(terms, &[entry])?;
-        let run = ran.into_run().map_err(|setback| failed(setback.reason))?;
+        let (ran, _) = self.tables.run_once(options, &[entry])?;
+        let run = ran.into_run().map_err(|aborted_run| failed(aborted_run.reason))?;
 
         let repeated = self.tables.repeat(&run.repetition(term, self.tables.level))?;
         assert_eq!(repeated.differs_at, None, "the tables commit their own open transaction");
@@ -329,11 +332,12 @@ impl Simulation<'_> {
         // As text, so that no number changes.
         let text = |it: &RawValue| it.get().to_owned();
         let describe = |it: &Effect| {
-            let terms =
-                self.tables.terms_of_effect(Position::of(&it.id).unwrap_or_default(), 1, 0)?;
-            let (id, args, is_older) = (id_for_receiver(it), text(&it.data), terms.without_edition);
+            let options =
+                self.tables.options_of_effect(Position::of(&it.id).unwrap_or_default(), 1, 0)?;
+            let (id, args, is_older) =
+                (id_for_receiver(it), text(&it.data), options.without_edition);
             Ok(
-                json!({"id": id, "name": it.name, "time_ms": it.time_ms, "args": args, "without_edition": is_older, "is_cancelled": terms.is_withdrawn}),
+                json!({"id": id, "name": it.name, "time_ms": it.time_ms, "args": args, "without_edition": is_older, "is_cancelled": options.is_withdrawn}),
             )
         };
         let effects: Vec<_> = effects.iter().map(describe).collect::<Result<_, MachineError>>()?;

@@ -97,7 +97,7 @@ pub(super) struct Task {
 
 /// What an attempt at an effect must know beyond the effect.
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
-pub(crate) struct EffectTerms {
+pub(crate) struct EffectOptions {
     /// For its receiver, if that is not the id for operators.
     pub(crate) id: Option<String>,
     /// Whether it is given up if this try fails.
@@ -536,12 +536,12 @@ pub(super) fn has_effect(sql: &Sql, at: Position) -> Result<bool> {
 }
 
 /// Returns the terms of the try with this number, which begins at `now_ms`.
-pub(super) fn terms_of_effect(
+pub(super) fn options_of_effect(
     sql: &Sql,
     at: Position,
     number: u32,
     now_ms: u64,
-) -> Result<EffectTerms> {
+) -> Result<EffectOptions> {
     let select = "SELECT * FROM outrigger_effects WHERE entry = ? AND number = ?";
     // If the schema is older than editions, the name means the column of the outer query.
     let is_older = "SELECT (SELECT edition FROM outrigger_workflows WHERE id = ?) IS NULL FROM (SELECT NULL AS edition)";
@@ -552,7 +552,7 @@ pub(super) fn terms_of_effect(
         let is_late = give_up_ms.is_some_and(|it| it <= now_ms.cast_signed());
         let is_last_try =
             tries.is_some_and(|it| it <= number) || is_late && !pauses::owes_time(sql)?;
-        Ok(EffectTerms {
+        Ok(EffectOptions {
             id: newer(row, 8)?,
             is_last_try,
             is_withdrawn: newer::<bool>(row, 11)?.is_some(),

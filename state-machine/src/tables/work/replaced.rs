@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use protocol::tables::functions::{Duty, Leak, Replacements};
+use protocol::tables::functions::{Leak, Replacements, WorkerRole};
 
 use crate::os::mutex::locked;
 
@@ -13,7 +13,7 @@ const FREQUENT: usize = 3;
 const LATELY: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Default)]
-pub(crate) struct Replaced(Mutex<BTreeMap<(Duty, Leak), Record>>);
+pub(crate) struct Replaced(Mutex<BTreeMap<(WorkerRole, Leak), Record>>);
 
 #[derive(Debug, Default)]
 struct Record {
@@ -25,9 +25,9 @@ struct Record {
 }
 
 impl Replaced {
-    pub(crate) fn note(&self, duty: Duty, leak: Leak, now: Instant) {
+    pub(crate) fn note(&self, role: WorkerRole, leak: Leak, now: Instant) {
         let mut all = locked(&self.0);
-        let record = all.entry((duty, leak)).or_default();
+        let record = all.entry((role, leak)).or_default();
         record.count += 1;
         record.times.push_back(now);
         if record.times.len() > FREQUENT {
@@ -35,8 +35,8 @@ impl Replaced {
         }
     }
 
-    pub(crate) fn note_postponed(&self, duty: Duty, leak: Leak, now: Instant) {
-        locked(&self.0).entry((duty, leak)).or_default().postponed = Some(now);
+    pub(crate) fn note_postponed(&self, role: WorkerRole, leak: Leak, now: Instant) {
+        locked(&self.0).entry((role, leak)).or_default().postponed = Some(now);
     }
 
     /// A new version may have mended the leak.
@@ -52,12 +52,12 @@ impl Replaced {
         let mut all = locked(&self.0);
 
         let mut report = Vec::new();
-        for duty in [Duty::Commands, Duty::Queries, Duty::Effects] {
+        for role in [WorkerRole::Commands, WorkerRole::Queries, WorkerRole::Effects] {
             for leak in [Leak::Memory, Leak::Files] {
-                let Record { count, times, postponed } = all.entry((duty, leak)).or_default();
+                let Record { count, times, postponed } = all.entry((role, leak)).or_default();
                 let is_frequent = postponed.as_ref().is_some_and(is_late)
                     || times.len() == FREQUENT && times.iter().all(is_late);
-                report.push(Replacements { duty, leak, count: *count, is_frequent });
+                report.push(Replacements { role, leak, count: *count, is_frequent });
             }
         }
         report
@@ -76,13 +76,13 @@ mod tests {
         let is_frequent = |minutes| replaced.report(at(minutes)).iter().any(|it| it.is_frequent);
 
         for minutes in [0, 50, 70] {
-            replaced.note(Duty::Queries, Leak::Files, at(minutes));
+            replaced.note(WorkerRole::Queries, Leak::Files, at(minutes));
             assert!(!is_frequent(minutes));
         }
-        replaced.note(Duty::Queries, Leak::Files, at(80));
+        replaced.note(WorkerRole::Queries, Leak::Files, at(80));
         assert_eq!([80, 111].map(is_frequent), [true, false]);
 
-        replaced.note_postponed(Duty::Commands, Leak::Memory, at(120));
+        replaced.note_postponed(WorkerRole::Commands, Leak::Memory, at(120));
         assert!(is_frequent(120));
         replaced.begin_version();
         assert!(!is_frequent(120));

@@ -89,9 +89,9 @@ pub(crate) struct Run<'a> {
     /// The journal of the workflow that is replayed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) workflow: Option<&'a workflows::Workflow>,
-    /// For the replay of a proof: the messages that the workflow has not received yet.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) proof: Option<&'a workflows::Unreceived>,
+    /// For a replay check: the messages that the workflow has not received yet.
+    #[serde(rename = "proof", skip_serializing_if = "Option::is_none")]
+    pub(crate) replay_check: Option<&'a workflows::Unreceived>,
     /// Whether it is a step of a workflow that has begun without an edition.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) without_edition: bool,
@@ -125,7 +125,7 @@ impl<'a> Run<'a> {
             outcome: None,
             level: None,
             workflow: None,
-            proof: None,
+            replay_check: None,
             without_edition: false,
             cause: None,
             origins: None,

@@ -6,7 +6,7 @@
 //!                                           └────────── Next: a wait, or the end ◀──┘
 //! ```
 //!
-//! All rules are here, so that a library only replays the function. That run can ask for nothing, so a proof is the same run
+//! All rules are here, so that a library only replays the function. That run can ask for nothing, so a replay check is the same run
 //! with its answer thrown away. The rows change by statements of the node, which every copy repeats.
 //!
 //! | module | content |
@@ -50,10 +50,10 @@ const CANCELLED_TOO_LATE: usize = 17;
 
 /// Steps are counted from 1. A timer with this number proves its workflow.
 pub(crate) const PROOF: u32 = 0;
-/// A proof reads the newest message of each name, and then others up to this size (2 MiB).
+/// A replay check reads the newest message of each name, and then others up to this size (2 MiB).
 const PROVEN_MESSAGE_BYTES: usize = 2 << 20;
 
-/// The messages that wait for a workflow, as a proof sends them.
+/// The messages that wait for a workflow, as a replay check sends them.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Unreceived {
     messages: Vec<Message>,
@@ -147,8 +147,8 @@ pub(super) fn next_deletion(sql: &Sql) -> Result<Option<u64>> {
 
 /// Gives each running workflow a timer that proves it: 50 in each tenth of a second, so that commands get their turn.
 /// Their numbers are beyond those of all other work of the entry.
-pub(crate) fn plan_proofs(sql: &Sql, index: u64, time_ms: u64) -> Result<()> {
-    forget_proofs(sql, None)?;
+pub(crate) fn plan_replay_checks(sql: &Sql, index: u64, time_ms: u64) -> Result<()> {
+    forget_replay_checks(sql, None)?;
     let insert = "INSERT INTO outrigger_work (entry, number, name, args, at_ms, workflow, step) \
                   SELECT ?, (1 << 32) + place, name, '{}', ? + 100 + place / 50 * 100, id, 0 FROM \
                   (SELECT id, name, row_number() OVER (ORDER BY moved DESC, id) AS place FROM outrigger_workflows WHERE state = 'running')";
@@ -156,7 +156,7 @@ pub(crate) fn plan_proofs(sql: &Sql, index: u64, time_ms: u64) -> Result<()> {
 }
 
 /// Returns how many there were.
-pub(crate) fn forget_proofs(sql: &Sql, name: Option<&str>) -> Result<u64> {
+pub(crate) fn forget_replay_checks(sql: &Sql, name: Option<&str>) -> Result<u64> {
     let delete = "DELETE FROM outrigger_work WHERE workflow IS NOT NULL AND step = 0 AND coalesce(name = ?, 1)";
     sql.change(delete, params![name])
 }

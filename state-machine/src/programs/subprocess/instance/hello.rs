@@ -47,7 +47,7 @@ impl<L: Launcher> Instance<L> {
                 Encoding::Frames => MAX_BODY_BYTES,
             },
             gauge: None,
-            wear: None,
+            recycle_reason: None,
             _workplace: plan.as_ref().and_then(Plan::workplace),
         };
         let own_directory = self.directory.join("program");

@@ -140,7 +140,7 @@ impl<L: Launcher> Instance<L> {
         let running = self.running()?;
         let answer = running.perform(
             (&job.effect, job.attempt),
-            job.terms(),
+            job.options(),
             EFFECT_FACTOR * self.answer_limit,
         )?;
         if running.tables.is_some() {

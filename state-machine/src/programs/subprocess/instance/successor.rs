@@ -16,14 +16,14 @@ use super::Open;
 use crate::machine::Attachment;
 use crate::programs::subprocess::Launcher;
 use crate::programs::subprocess::lock::{self, LOCK_FILE};
+use crate::programs::subprocess::recycling::WorkerSlot;
 use crate::programs::subprocess::running::{Conversation, Running};
-use crate::programs::subprocess::upkeep::Post;
 
 /// After a start that has failed, a process that leaks goes on for this long.
 const RETRY_PAUSE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Successor<L: Launcher> {
-    post: Post,
+    slot: WorkerSlot,
     /// The first is free. A process that has taken over keeps the lock in the second.
     directories: [PathBuf; 2],
     open: Arc<Open<L>>,
@@ -50,14 +50,14 @@ fn directories_in(directory: &Path) -> [PathBuf; 2] {
 }
 
 impl<L: Launcher> Successor<L> {
-    pub(crate) fn new(post: Post, directory: &Path, open: Arc<Open<L>>) -> Self {
+    pub(crate) fn new(slot: WorkerSlot, directory: &Path, open: Arc<Open<L>>) -> Self {
         end_leftovers(directory);
         let directories = directories_in(directory);
-        Self { post, directories, open, start: None, next_try: Instant::now() }
+        Self { slot, directories, open, start: None, next_try: Instant::now() }
     }
 
-    pub(super) fn post(&self) -> Post {
-        self.post
+    pub(super) fn slot(&self) -> WorkerSlot {
+        self.slot
     }
 
     /// Starts this version in the background, unless that was tried. Ends any other.

@@ -6,7 +6,7 @@ use protocol::tables::edits::Action;
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use super::{Manner, Plans, Step};
+use super::{Plans, RunMode, Step};
 use crate::machine::{CommandResult, Position};
 use crate::tables::sql::Failure;
 use crate::tables::work::workflows::{self, State, Workflow};
@@ -16,7 +16,7 @@ pub(super) fn refused(detail: impl Into<String>) -> CommandResult {
     Refusal::new("Refused", detail).into_result()
 }
 
-impl<M: Manner> Step<'_, M> {
+impl<M: RunMode> Step<'_, M> {
     pub(super) fn operate_workflow(
         &mut self,
         id: &str,

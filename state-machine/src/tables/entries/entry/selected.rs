@@ -6,7 +6,7 @@ use rusqlite::{OptionalExtension, Result, Row, params};
 use serde_json::json;
 
 use super::operations::refused;
-use super::{Manner, Plans, Step};
+use super::{Plans, RunMode, Step};
 use crate::machine::{CommandResult, Event, Position};
 use crate::tables::work::origins::{self, Paused};
 use crate::tables::work::workflows::{self, State};
@@ -36,7 +36,7 @@ impl Queued {
     }
 }
 
-impl<M: Manner> Step<'_, M> {
+impl<M: RunMode> Step<'_, M> {
     pub(super) fn pause_version(
         &mut self,
         version: &str,

@@ -12,7 +12,7 @@ use protocol::tables::Refusal;
 use protocol::tables::functions;
 use serde_json::value::RawValue;
 
-use super::{Manner, Plans, Step};
+use super::{Plans, RunMode, Step};
 use crate::tables::sql::Failure;
 use crate::tables::work::numbers::Ending;
 use crate::tables::work::origins::{self, Paused};
@@ -61,7 +61,7 @@ enum Halt {
     Fails(String),
 }
 
-impl<M: Manner> Step<'_, M> {
+impl<M: RunMode> Step<'_, M> {
     /// Lets all workflows go on that were woken. Returns how many have failed.
     pub(super) fn wake_workflows(&mut self) -> Result<usize, M::Stop> {
         let (mut replays, mut failures) = (REPLAYS, 0);
@@ -90,7 +90,7 @@ impl<M: Manner> Step<'_, M> {
         }
     }
 
-    /// Lets a halted workflow go on. No proof has looked at it, so it is replayed even if it still waits.
+    /// Lets a halted workflow go on. No replay check has looked at it, so it is replayed even if it still waits.
     pub(super) fn retry(&mut self, id: &str, mut task: Option<Task>) -> Result<bool, M::Stop> {
         self.agent().resume(id)?;
         Ok(self.prove(id, &mut task)? || self.wake(id, task, &mut { REPLAYS })?)
@@ -107,7 +107,7 @@ impl<M: Manner> Step<'_, M> {
             let end = self.replay(&workflow)?;
             // It may hang, and so would the others of its function.
             if matches!(end, End::Failed(_))
-                && workflows::forget_proofs(&self.tables.sql, Some(&workflow.name))? > 0
+                && workflows::forget_replay_checks(&self.tables.sql, Some(&workflow.name))? > 0
             {
                 tracing::warn!(
                     name = workflow.name,
@@ -204,7 +204,7 @@ impl<M: Manner> Step<'_, M> {
                 wait.open_calls().take(if wait.first { 1 } else { usize::MAX }).peekable();
             let halt = calls.peek().is_none().then_some(Halt::Waits);
             for step in calls {
-                if !self.manner.may_fire_more(self.tables) {
+                if !self.mode.may_fire_more(self.tables) {
                     return Ok(Some(Halt::Later));
                 }
                 match self.call(workflow, step.number, &step.name, &step.args)? {
@@ -214,7 +214,7 @@ impl<M: Manner> Step<'_, M> {
             }
             return Ok(halt);
         }
-        if *replays == 0 || !self.manner.may_fire_more(self.tables) {
+        if *replays == 0 || !self.mode.may_fire_more(self.tables) {
             return Ok(Some(Halt::Later));
         }
         *replays -= 1;
@@ -222,7 +222,7 @@ impl<M: Manner> Step<'_, M> {
             (workflow.next_number(), workflows::keep_ms(&self.tables.declaration, &workflow.name));
         let (next, changes) = match workflow.judge(self.replay(workflow)?) {
             Ok(replayed) => replayed,
-            // A dry run meets workflows that have ended since. Its proof judges those that still wait.
+            // A dry run meets workflows that have ended since. Its replay check judges those that still wait.
             Err(Unfit::Differs { .. }) if self.tables.storage.is_scratch => {
                 return Ok(Some(Halt::Waits));
             }

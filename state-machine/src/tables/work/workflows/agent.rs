@@ -203,7 +203,7 @@ impl Agent<'_> {
             return Ok(false);
         }
         let [entry, number] = key(self.next_position());
-        // The proof at a switch must read it.
+        // The replay check at a switch must read it.
         self.note_move(id)?;
         let insert = "INSERT INTO outrigger_messages VALUES (?, ?, ?, ?, ?, ?)";
         self.sql.change(insert, params![id, entry, number, name, self.now(), message]).map(|_| true)
@@ -333,7 +333,7 @@ impl Agent<'_> {
         Ok(is_new)
     }
 
-    /// A later proof must look at this workflow again.
+    /// A later replay check must look at this workflow again.
     pub(crate) fn note_move(&mut self, id: &str) -> Result<()> {
         let update = "UPDATE outrigger_workflows SET moved = ?1, \
                       continued = CASE WHEN moved < (SELECT max(first) FROM outrigger_versions) THEN substr(coalesce(continued, '') \

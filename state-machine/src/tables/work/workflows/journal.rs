@@ -127,7 +127,7 @@ impl Kind {
 impl Workflow {
     /// `None` if it does not exist, is halted, or has ended.
     pub(crate) fn running(sql: &Sql, id: &str) -> Result<Option<Self>> {
-        // A proof also reads tables that lack the last columns.
+        // A replay check also reads tables that lack the last columns.
         let select = "SELECT * FROM outrigger_workflows WHERE id = ? AND state = 'running'";
         let read = |row: &Row<'_>| {
             let changed_at: String = newer(row, 16)?.unwrap_or_default();

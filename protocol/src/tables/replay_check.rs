@@ -1,4 +1,4 @@
-//! The *proof* of a version: it replays the workflows that wait, and each of them must reach the same wait.
+//! The *replay check* of a version: it replays the workflows that wait, and each of them must reach the same wait.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// What the replays have shown so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Proof {
+pub struct ReplayCheck {
     /// The last workflow that was replayed: the entry at which it has last moved, and its id.
     pub after: (u64, String),
     /// Whether no workflow is left.

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use protocol::machine::versions::Version;
-use protocol::tables::proof::Proof;
+use protocol::tables::replay_check::ReplayCheck;
 use rusqlite::{OptionalExtension, params};
 use serde::{Deserialize, Serialize};
 
@@ -25,13 +25,13 @@ use crate::tables::work::{Broken, Kind, Rules, Run, error_reply, keys, number_at
 const NOTE: &str = "trial.json";
 /// A trial gets an answer after this time.
 const PART_TIME: Duration = Duration::from_secs(2);
-/// In a note: no entry is later, so no workflow needs a proof at the switch.
+/// In a note: no entry is later, so no workflow needs a replay check at the switch.
 const FORCED: u64 = i64::MAX as u64 - 1;
 
 /// Whether the running version still has to be proven.
 #[derive(Debug, Default)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
-pub(crate) struct Proofs {
+pub(crate) struct ReplayChecks {
     /// Of the program, if these are the tables of a node that keeps versions.
     pub(crate) version: Option<Version>,
     pub(crate) can_go_back: bool,
@@ -47,7 +47,7 @@ pub(crate) struct Proofs {
 #[derive(Serialize, Deserialize)]
 struct Note {
     version: String,
-    /// The workflows that have not moved after this entry need no further proof.
+    /// The workflows that have not moved after this entry need no further replay check.
     entry: u64,
 }
 
@@ -71,7 +71,7 @@ pub fn note_trial(node: &Path, version: Version, entry: Option<u64>) -> io::Resu
     fs::write(disk::file_of(node).with_file_name(NOTE), serde_json::to_vec(&note)?)
 }
 
-impl Proofs {
+impl ReplayChecks {
     /// Call it when the program or the tables were exchanged, and while `is_other_version` holds.
     pub(super) fn look(&mut self, sql: &Sql) -> rusqlite::Result<()> {
         (self.is_other_version, self.is_due) = match self.version {
@@ -87,15 +87,15 @@ impl Proofs {
 }
 
 impl Tables {
-    /// Goes on with the proof of a trial, for a while.
+    /// Goes on with the replay check of a trial, for a while.
     pub(crate) fn go_on_proving(
         &self,
         rules: &dyn Rules,
-        mut proof: Proof,
-    ) -> Result<Proof, MachineError> {
+        mut replay_check: ReplayCheck,
+    ) -> Result<ReplayCheck, MachineError> {
         let end = Instant::now() + PART_TIME;
-        match self.prove(rules, &self.declaration, &mut proof, |_| Instant::now() < end) {
-            Ok(()) => Ok(proof),
+        match self.prove(rules, &self.declaration, &mut replay_check, |_| Instant::now() < end) {
+            Ok(()) => Ok(replay_check),
             Err(Unproven::Tables(error)) => Err(failure("reading the workflows")(error)),
             Err(broken @ Unproven::Program(..)) => Err(MachineError::Program(broken.to_string())),
         }
@@ -107,8 +107,11 @@ impl Tables {
         rules: &dyn Rules,
         (index, time_ms): (u64, u64),
     ) -> Result<Option<String>, Unproven> {
-        let Some(version) =
-            self.proofs.version.filter(|_| !self.sql.has_first_schema()).map(|it| it.to_string())
+        let Some(version) = self
+            .replay_checks
+            .version
+            .filter(|_| !self.sql.has_first_schema())
+            .map(|it| it.to_string())
         else {
             return Ok(None);
         };
@@ -120,14 +123,15 @@ impl Tables {
                 .and_then(|it| serde_json::from_slice::<Note>(&it).ok());
             let first =
                 note.filter(|it| it.version == version).map_or(0, |it| it.entry.saturating_add(1));
-            let may_refuse =
-                self.proofs.can_go_back && !self.proofs.is_rolled_back && first <= FORCED;
+            let may_refuse = self.replay_checks.can_go_back
+                && !self.replay_checks.is_rolled_back
+                && first <= FORCED;
             if may_refuse && let Some(unfit) = self.first_unfit(rules, &self.declaration, first)? {
                 return Ok(Some(unfit));
             }
             keys::forget_timeouts(&self.sql, time_ms)?;
             if !may_refuse {
-                workflows::plan_proofs(&self.sql, index, time_ms)?;
+                workflows::plan_replay_checks(&self.sql, index, time_ms)?;
             }
         }
         let update = "UPDATE outrigger_facts SET version = ?1 WHERE version IS NOT ?1";
@@ -145,9 +149,10 @@ impl Tables {
         declaration: &Declaration,
         from: u64,
     ) -> Result<Option<String>, Unproven> {
-        let mut proof = Proof { after: (from, String::new()), ..Proof::default() };
-        self.prove(rules, declaration, &mut proof, |proof| proof.unfit == 0)?;
-        Ok(proof.first_unfit.map(|(id, why)| {
+        let mut replay_check =
+            ReplayCheck { after: (from, String::new()), ..ReplayCheck::default() };
+        self.prove(rules, declaration, &mut replay_check, |replay_check| replay_check.unfit == 0)?;
+        Ok(replay_check.first_unfit.map(|(id, why)| {
             format!("the workflow {id} does not fit this version (see flow.changed): {why}")
         }))
     }
@@ -156,17 +161,23 @@ impl Tables {
         &self,
         rules: &dyn Rules,
         declaration: &Declaration,
-        proof: &mut Proof,
-        goes_on: impl Fn(&Proof) -> bool,
+        replay_check: &mut ReplayCheck,
+        goes_on: impl Fn(&ReplayCheck) -> bool,
     ) -> Result<(), Unproven> {
         for (name, workflow) in &declaration.workflows {
             for change in &workflow.changes {
-                proof.old_ways.entry(name.clone()).or_default().entry(change.clone()).or_default();
+                replay_check
+                    .old_ways
+                    .entry(name.clone())
+                    .or_default()
+                    .entry(change.clone())
+                    .or_default();
             }
         }
         let next = "SELECT moved, id FROM outrigger_workflows WHERE state = 'running' AND (moved, id) > (?, ?) ORDER BY moved, id LIMIT 1";
-        while goes_on(proof) {
-            let (moved, id) = (i64::try_from(proof.after.0).unwrap_or(i64::MAX), &proof.after.1);
+        while goes_on(replay_check) {
+            let (moved, id) =
+                (i64::try_from(replay_check.after.0).unwrap_or(i64::MAX), &replay_check.after.1);
             let read = || {
                 self.sql
                     .own(next)?
@@ -175,12 +186,12 @@ impl Tables {
             };
             let found = if self.sql.has_first_schema() { None } else { read()? };
             let Some(after) = found else {
-                proof.is_complete = true;
+                replay_check.is_complete = true;
                 break;
             };
-            proof.after = after;
-            if let Some(workflow) = Workflow::running(&self.sql, &proof.after.1)? {
-                self.replay(rules, &workflow, proof)?;
+            replay_check.after = after;
+            if let Some(workflow) = Workflow::running(&self.sql, &replay_check.after.1)? {
+                self.replay(rules, &workflow, replay_check)?;
             }
         }
         Ok(())
@@ -190,30 +201,34 @@ impl Tables {
         &self,
         rules: &dyn Rules,
         workflow: &Workflow,
-        proof: &mut Proof,
+        replay_check: &mut ReplayCheck,
     ) -> Result<(), Unproven> {
         let Workflow { id, name, args, .. } = workflow;
         let messages = Unreceived::of(&self.sql, id)?;
         let run = Run {
             work: Some(id),
-            proof: Some(&messages),
+            replay_check: Some(&messages),
             level: Some(self.present_level()),
             workflow: Some(workflow),
             ..Run::new(Kind::Workflow, name, args, (self.applied.index, self.time_ms))
         };
         let end = rules
             .run(&run, Instant::now() + self.limit, &mut |_| error_reply("SqlError", ASKS_NOTHING));
-        proof.count += 1;
+        replay_check.count += 1;
         match workflow.judge(end.map_err(|broken| Unproven::Program(id.clone(), broken))?) {
             Ok((_, changes)) => {
                 for (change, is_new) in changes.are_new {
-                    *proof.old_ways.entry(name.clone()).or_default().entry(change).or_default() +=
-                        u64::from(!is_new);
+                    *replay_check
+                        .old_ways
+                        .entry(name.clone())
+                        .or_default()
+                        .entry(change)
+                        .or_default() += u64::from(!is_new);
                 }
             }
             Err(unfit) => {
-                proof.unfit += 1;
-                proof
+                replay_check.unfit += 1;
+                replay_check
                     .first_unfit
                     .get_or_insert_with(|| (format!("{id} ({name})"), unfit.to_string()));
             }

@@ -1,4 +1,4 @@
-//! Finds the [deeds](protocol::tables::deeds) of an entry in a dry run.
+//! Finds the [recorded changes](protocol::tables::recorded_changes) of an entry in a dry run.
 //!
 //! Two versions can write the same rows with other statements. So the entry is undone, and its writes are repeated while temporary
 //! triggers note each row. The program's own run never meets those triggers.
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use protocol::hex::to_hex;
-use protocol::tables::deeds::{Deed, Deeds, Fields, KEY_ID, Kind};
+use protocol::tables::recorded_changes::{Fields, KEY_ID, Kind, RecordedChange, RecordedChanges};
 use rusqlite::Result;
 use rusqlite::types::ValueRef;
 use serde_json::{Value, json};
@@ -58,20 +58,31 @@ impl Start {
     }
 
     /// Returns them as JSON, and spoils the transaction. `None` if a statement has ended that, and the savepoint with it.
-    pub(super) fn deeds(self, tables: &Tables, index: u64, writes: &Writes) -> Option<String> {
+    pub(super) fn recorded_changes(
+        self,
+        tables: &Tables,
+        index: u64,
+        writes: &Writes,
+    ) -> Option<String> {
         let sql = &tables.sql;
         let found = self.repeat(sql, index, writes);
         sql.guard().has_own_triggers = false;
         sql.db.flush_prepared_statement_cache();
 
-        let mut deeds =
+        let mut recorded_changes =
             found.inspect_err(|error| tracing::debug!("the deeds are not known: {error}")).ok()?;
         let schedules = tables.declaration.schedules.iter();
-        deeds.schedules = schedules.map(|(name, it)| (name.clone(), it.rule.clone())).collect();
-        serde_json::to_string(&deeds).ok()
+        recorded_changes.schedules =
+            schedules.map(|(name, it)| (name.clone(), it.rule.clone())).collect();
+        serde_json::to_string(&recorded_changes).ok()
     }
 
-    fn repeat(&self, sql: &Sql, index: u64, writes: &Writes) -> Result<Deeds, Unrepeated> {
+    fn repeat(
+        &self,
+        sql: &Sql,
+        index: u64,
+        writes: &Writes,
+    ) -> Result<RecordedChanges, Unrepeated> {
         sql.order("ROLLBACK TO deeds")?;
         let statements = writes.statements[self.statements..].to_vec();
         let of_levels = Writes { migrations: Vec::new(), statements: Vec::new(), ..writes.clone() };
@@ -102,7 +113,7 @@ impl Start {
         for table in watched {
             table.changes(sql)?.into_iter().for_each(|change| found.add(&table.name, &change));
         }
-        Ok(found.deeds)
+        Ok(found.recorded_changes)
     }
 }
 
@@ -192,7 +203,7 @@ fn value_of(value: ValueRef<'_>) -> Value {
 
 #[derive(Default)]
 struct Found {
-    deeds: Deeds,
+    recorded_changes: RecordedChanges,
     /// The ids that follow from keys. Their table comes first.
     keyed: BTreeSet<String>,
 }
@@ -206,22 +217,24 @@ impl Found {
         } else if let Some(row) =
             before.as_ref().filter(|row| table == "outrigger_work" && text(row, "rule").is_some())
         {
-            self.deeds.fired.extend(text(row, "name"));
+            self.recorded_changes.fired.extend(text(row, "name"));
         }
 
-        let before = before.as_ref().and_then(|row| self.deed_of(table, row));
-        match (before, after.as_ref().and_then(|row| self.deed_of(table, row))) {
-            (before, Some(after)) if before.as_ref() != Some(&after) => self.deeds.all.push(after),
+        let before = before.as_ref().and_then(|row| self.change_of(table, row));
+        match (before, after.as_ref().and_then(|row| self.change_of(table, row))) {
+            (before, Some(after)) if before.as_ref() != Some(&after) => {
+                self.recorded_changes.all.push(after);
+            }
             (Some(mut gone), None) if gone.kind != Kind::Message => {
                 gone.fields.insert("(removed)".to_owned(), json!(true));
-                self.deeds.all.push(gone);
+                self.recorded_changes.all.push(gone);
             }
             _ => {}
         }
     }
 
     /// Of the node's own rows, it keeps what the program has chosen.
-    fn deed_of(&self, table: &str, row: &Fields) -> Option<Deed> {
+    fn change_of(&self, table: &str, row: &Fields) -> Option<RecordedChange> {
         let has = |column: &str| row.get(column).is_some_and(|value| !value.is_null());
         let is_wake = has("workflow") && row.get("step").and_then(Value::as_u64).unwrap_or(0) == 0;
         let (kind, columns): (_, &[&str]) = match table {
@@ -236,7 +249,11 @@ impl Found {
             "outrigger_steps" if row.get("kind")? != "receive" || !has("value") => return None,
             "outrigger_steps" | "outrigger_messages" => (Kind::Message, &["value", "workflow"]),
             _ => {
-                return Some(Deed { kind: Kind::Row, name: table.to_owned(), fields: row.clone() });
+                return Some(RecordedChange {
+                    kind: Kind::Row,
+                    name: table.to_owned(),
+                    fields: row.clone(),
+                });
             }
         };
 
@@ -257,7 +274,7 @@ impl Found {
             .and_then(Value::as_str)
             .filter(|id| kind == Kind::Effect && self.keyed.contains(*id));
         fields.extend(id.map(|id| (KEY_ID.to_owned(), json!(id))));
-        Some(Deed { kind, name: row.get("name")?.as_str()?.to_owned(), fields })
+        Some(RecordedChange { kind, name: row.get("name")?.as_str()?.to_owned(), fields })
     }
 }
 

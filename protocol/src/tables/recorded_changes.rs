@@ -1,4 +1,4 @@
-//! What an entry has done to the tables, in terms that two versions of a program have in common. A dry run compares these *deeds*.
+//! What an entry has done to the tables, in terms that two versions of a program have in common. A dry run compares these *recorded changes*.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,9 @@ pub type Fields = BTreeMap<String, Value>;
 
 /// Of one entry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Deeds {
-    /// Only the net result: a row that is written twice is one deed, and one that ends as it began is none.
-    pub all: Vec<Deed>,
+pub struct RecordedChanges {
+    /// Only the net result: a row that is written twice is one change, and one that ends as it began is none.
+    pub all: Vec<RecordedChange>,
     /// The schedules that have run.
     pub fired: Vec<String>,
     /// The rule of each schedule that the version has.
@@ -24,7 +24,7 @@ pub struct Deeds {
 
 /// One row, timer, effect, workflow or message.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Deed {
+pub struct RecordedChange {
     /// What it is.
     pub kind: Kind,
     /// Of its table, its function, or its type.

@@ -5,7 +5,6 @@
 //! attempt failed, so that it never runs beside its next try. A process of another version retires, too, and so does one that
 //! leaks, once its successor is ready.
 
-use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
@@ -27,11 +26,11 @@ use crate::programs::subprocess::job::{Ended, Job, Limits, Reach};
 use crate::programs::subprocess::launcher::Launcher;
 use crate::programs::subprocess::limits::{CHECK_INTERVAL, EFFECT_FACTOR};
 use crate::programs::subprocess::lock::{self, LOCK_FILE};
-use crate::programs::subprocess::message::{Answer, Encoding, Message, Terms};
+use crate::programs::subprocess::message::{Answer, AttemptOptions, Encoding, Message};
 use crate::programs::subprocess::process::Process;
 use crate::programs::subprocess::processes::spawn;
+use crate::programs::subprocess::recycling::WorkerSlot;
 use crate::programs::subprocess::running::Conversation;
-use crate::programs::subprocess::upkeep::Post;
 
 /// With one more, the oldest is killed although it has effects. Those that have retired for a leak count apart.
 const MAX_PROCESSES: usize = 4;
@@ -64,10 +63,10 @@ struct Begin<'a> {
     attempt: u32,
     timeout_ms: u64,
     #[serde(flatten)]
-    terms: Terms<'a>,
+    options: AttemptOptions<'a>,
 }
 
-pub(super) struct Crew<L: Launcher> {
+pub(super) struct WorkerPool<L: Launcher> {
     directory: PathBuf,
     /// The numbers of the directories of its processes begin here.
     first_place: usize,
@@ -112,7 +111,7 @@ impl Begun {
     }
 }
 
-impl<L: Launcher> Crew<L> {
+impl<L: Launcher> WorkerPool<L> {
     pub(super) fn new(
         (directory, number): (PathBuf, usize),
         open: Arc<Open<L>>,
@@ -215,7 +214,7 @@ impl<L: Launcher> Crew<L> {
         let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
         let Job { effect, attempt, .. } = &job;
         let request =
-            Begin { op: "begin", effect, attempt: *attempt, timeout_ms, terms: job.terms() };
+            Begin { op: "begin", effect, attempt: *attempt, timeout_ms, options: job.options() };
         let mut json = serde_json::to_vec(&request).expect("strings and numbers can be encoded");
         // In JSON, they can only be white space.
         json.retain(|byte| *byte != b'\n' && *byte != b'\r');
@@ -263,15 +262,15 @@ impl<L: Launcher> Crew<L> {
         if has_failed || leaking == MAX_LEAKING {
             return;
         }
-        let post = Post::Crew(self.first_place);
+        let slot = WorkerSlot::Pool(self.first_place);
         let at = self.workers.len() - 1;
         let Worker { program, attempts, .. } = &mut self.workers[at];
-        let Some(wear) = program.wear(post, attempts.len()) else { return };
+        let Some(recycle_reason) = program.recycle_reason(slot, attempts.len()) else { return };
 
         self.workers[at].leaks = true;
         if self.try_start(owner, version).is_ok() {
             self.workers[at].is_retired = true;
-            self.workers[at].program.note_replaced(post, wear);
+            self.workers[at].program.note_replaced(slot, recycle_reason);
         } else {
             self.workers[at].leaks = false;
         }
@@ -420,7 +419,7 @@ fn with_process<L: Launcher, T>(
 ) -> Result<T, MachineError> {
     let running = program.running()?;
     let mut conversation = running.conversation.borrow_mut();
-    let process = (&mut *conversation as &mut dyn Any).downcast_mut();
+    let process = conversation.process();
     let no_process =
         || MachineError::Program("only a program that Outrigger starts can perform".to_owned());
     Ok(call(process.ok_or_else(no_process)?, running.encoding)?)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use protocol::tables::deeds::{Deed, Deeds, Fields, KEY_ID, Kind};
+use protocol::tables::recorded_changes::{Fields, KEY_ID, Kind, RecordedChange, RecordedChanges};
 use serde_json::{Value, json};
 
 use super::differences::one_line;
@@ -19,7 +19,7 @@ type Subject = (Kind, String);
 
 /// The entries at which the versions do other things.
 #[derive(Default)]
-pub(super) struct OtherDeeds {
+pub(super) struct OtherChanges {
     groups: BTreeMap<Subject, Group>,
     /// The effects that get another key or none, each with an entry.
     rekeyed: BTreeMap<String, u64>,
@@ -40,10 +40,10 @@ struct Group {
 /// Sorted, so that the order of the statements does not count.
 type Items = Vec<String>;
 
-fn by_subject(deeds: &Deeds) -> BTreeMap<Subject, Vec<&Fields>> {
+fn by_subject(recorded_changes: &RecordedChanges) -> BTreeMap<Subject, Vec<&Fields>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
-    for deed in &deeds.all {
-        all.entry((deed.kind, deed.name.clone())).or_default().push(&deed.fields);
+    for change in &recorded_changes.all {
+        all.entry((change.kind, change.name.clone())).or_default().push(&change.fields);
     }
     all
 }
@@ -136,14 +136,20 @@ fn in_words(own: &[&String], other: Option<&String>, count: usize) -> String {
 }
 
 /// Returns the effects that have lost the id of their key, while the same request goes out with another id.
-fn rekeyed<'a>([old, again, new]: [&'a Deeds; 3]) -> Vec<&'a String> {
-    let planned = |deeds: &'a Deeds| -> Vec<&'a Deed> {
-        let is_removed = |deed: &Deed| deed.fields.keys().any(|name| name.starts_with('('));
-        deeds.all.iter().filter(|deed| deed.kind == Kind::Effect && !is_removed(deed)).collect()
+fn rekeyed<'a>([old, again, new]: [&'a RecordedChanges; 3]) -> Vec<&'a String> {
+    let planned = |recorded_changes: &'a RecordedChanges| -> Vec<&'a RecordedChange> {
+        let is_removed =
+            |change: &RecordedChange| change.fields.keys().any(|name| name.starts_with('('));
+        recorded_changes
+            .all
+            .iter()
+            .filter(|change| change.kind == Kind::Effect && !is_removed(change))
+            .collect()
     };
-    let id = |deed: &'a Deed| deed.fields.get(KEY_ID).and_then(Value::as_str);
-    let arguments = |deed: &Deed| {
-        let all: Vec<_> = deed.fields.iter().filter(|(name, _)| name.starts_with("args")).collect();
+    let id = |change: &'a RecordedChange| change.fields.get(KEY_ID).and_then(Value::as_str);
+    let arguments = |change: &RecordedChange| {
+        let all: Vec<_> =
+            change.fields.iter().filter(|(name, _)| name.starts_with("args")).collect();
         json!(all).to_string()
     };
     let [old, again, new] = [old, again, new].map(planned);
@@ -153,30 +159,40 @@ fn rekeyed<'a>([old, again, new]: [&'a Deeds; 3]) -> Vec<&'a String> {
     let gained: Vec<_> = new
         .iter()
         .copied()
-        .filter(|deed| id(deed).is_none_or(|id| !old_ids.contains(id)))
+        .filter(|change| id(change).is_none_or(|id| !old_ids.contains(id)))
         .collect();
     let gained_arguments: BTreeSet<_> = gained.iter().copied().map(arguments).collect();
-    let without_key: BTreeSet<_> =
-        gained.iter().copied().filter(|deed| id(deed).is_none()).map(|deed| &deed.name).collect();
+    let without_key: BTreeSet<_> = gained
+        .iter()
+        .copied()
+        .filter(|change| id(change).is_none())
+        .map(|change| &change.name)
+        .collect();
     let is_only_one = |name: &String| {
         [&old, &new, &gained]
             .iter()
-            .all(|all| all.iter().filter(|deed| deed.name == *name).take(2).count() == 1)
+            .all(|all| all.iter().filter(|change| change.name == *name).take(2).count() == 1)
     };
 
-    let is_rekeyed = |deed: &&'a Deed| {
-        let Some(id) = id(deed) else { return false };
+    let is_rekeyed = |change: &&'a RecordedChange| {
+        let Some(id) = id(change) else { return false };
         // A key that is made of a random id has no id to lose.
         let is_lost = again_ids.contains(id) && !new_ids.contains(id);
-        without_key.contains(&deed.name)
-            || is_lost && (gained_arguments.contains(&arguments(deed)) || is_only_one(&deed.name))
+        without_key.contains(&change.name)
+            || is_lost
+                && (gained_arguments.contains(&arguments(change)) || is_only_one(&change.name))
     };
-    old.iter().copied().filter(is_rekeyed).map(|deed| &deed.name).collect()
+    old.iter().copied().filter(is_rekeyed).map(|change| &change.name).collect()
 }
 
-impl OtherDeeds {
+impl OtherChanges {
     /// Takes two runs of the old version. Where they differ, the new version may do anything.
-    pub(super) fn add(&mut self, index: u64, what: &[u8], all @ [old, _, new]: [&Deeds; 3]) {
+    pub(super) fn add(
+        &mut self,
+        index: u64,
+        what: &[u8],
+        all @ [old, _, new]: [&RecordedChanges; 3],
+    ) {
         if old.fired.iter().any(|name| !new.schedules.contains_key(name)) {
             return;
         }
@@ -195,7 +211,7 @@ impl OtherDeeds {
         }
     }
 
-    pub(super) fn note_schedules(&mut self, old: &Deeds, new: &Deeds) {
+    pub(super) fn note_schedules(&mut self, old: &RecordedChanges, new: &RecordedChanges) {
         for (name, rule) in &new.schedules {
             match old.schedules.get(name) {
                 Some(was) if was == rule => {}
@@ -224,7 +240,7 @@ impl OtherDeeds {
     }
 }
 
-impl fmt::Display for OtherDeeds {
+impl fmt::Display for OtherChanges {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for ((kind, name), Group { count, example }) in self.groups.iter().take(MAX_SHOWN) {
             let (of_many, of_one, what) = match kind {

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use protocol::machine::versions::Version;
 use protocol::tables::SQL_QUERY;
-use protocol::tables::proof::Proof;
+use protocol::tables::replay_check::ReplayCheck;
 use raft_client::{Client, Error};
 use serde_json::json;
 use state_machine::tables::note_trial;
@@ -22,7 +22,7 @@ const ADVICE: &str = "If the steps have changed, keep the old way for the workfl
 
 and the old steps under its `else`. If you have deleted such an `if`, it is still needed. Or let a workflow rest with `outrigger workflows park ID`. With `upgrade --force`, those that do not fit fail, and are kept.";
 
-/// Prints what the proof has found. The trial has the state after this `entry`.
+/// Prints what the replay check has found. The trial has the state after this `entry`.
 pub(super) async fn run(
     trial: &Trial,
     change: &Change,
@@ -30,13 +30,13 @@ pub(super) async fn run(
     is_forced: bool,
 ) -> Result<(), Objection> {
     let verdict = match trial.prove().await {
-        Ok(Proof { count, unfit, first_unfit: Some((workflow, why)), .. }) => {
+        Ok(ReplayCheck { count, unfit, first_unfit: Some((workflow, why)), .. }) => {
             Err(Objection::Workflows(format!(
                 "{unfit} of {count} waiting workflows do not fit the new version. The first of them:\n  {workflow}: {why}\n{ADVICE}"
             )))
         }
-        Ok(proof) => {
-            print(&describe(&proof));
+        Ok(replay_check) => {
+            print(&describe(&replay_check));
             Ok(())
         }
         Err(fault) => {
@@ -74,16 +74,16 @@ pub(super) async fn show_old_ways(cluster: &Description, change: &Change) {
     }
 }
 
-fn describe(proof @ Proof { count, .. }: &Proof) -> String {
+fn describe(replay_check @ ReplayCheck { count, .. }: &ReplayCheck) -> String {
     let text = match count {
         0 => String::new(),
         1 => "The waiting workflow reaches the same wait with the new version.\n".to_owned(),
         _ => format!("All {count} waiting workflows reach the same wait with the new version.\n"),
     };
-    text + &describe_old_ways(proof)
+    text + &describe_old_ways(replay_check)
 }
 
-fn describe_old_ways(Proof { old_ways, .. }: &Proof) -> String {
+fn describe_old_ways(ReplayCheck { old_ways, .. }: &ReplayCheck) -> String {
     let mut text = String::new();
     for (name, changes) in old_ways {
         for (change, count) in changes {
@@ -98,7 +98,7 @@ fn describe_old_ways(Proof { old_ways, .. }: &Proof) -> String {
     text
 }
 
-/// Whether the cluster no longer has to prove this version. If that proof fails, the cluster goes back.
+/// Whether the cluster no longer has to prove this version. If that replay check fails, the cluster goes back.
 pub(super) async fn has_passed_switch(client: &Client, version: Version) -> bool {
     let sql = "SELECT 1 FROM outrigger_facts WHERE version <> ? AND EXISTS (SELECT 1 FROM outrigger_workflows WHERE state = 'running')";
     let args = json!({ "sql": sql, "values": [version.to_string()] });
