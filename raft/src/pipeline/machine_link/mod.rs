@@ -17,7 +17,9 @@ use std::time::Duration;
 use futures_util::stream::StreamExt;
 use protocol::machine::failure::{ENDED, Failure, FailureKind, STARTING, SWITCHING};
 use protocol::machine::versions::Version;
-use protocol::machine::{self as contract, Attach, AttachError, Info, StateMachineServiceClient};
+use protocol::machine::{
+    self as contract, AccessError, Attach, AttachError, Info, StateMachineServiceClient,
+};
 use protocol::wire::{ConnectError, Connection, Endpoint, MAX_DEADLINE};
 use tarpc::client::RpcError;
 use tokio::sync::{mpsc, watch};
@@ -252,9 +254,12 @@ impl Link {
 
         let beside = self.connect().await?;
         let attaching = beside.client.attach_beside(deadline(MAX_DEADLINE), request);
-        let answer = while_alive(&beside.client, attaching).await;
-        answer.map_err(|error| cannot_attach(&error))?.map_err(|error| cannot_attach(&error))?;
-        Ok((Connections { commands, beside }, info))
+        match while_alive(&beside.client, attaching).await {
+            Ok(Ok(())) => Ok((Connections { commands, beside }, info)),
+            Ok(Err(AccessError::Stopping)) => Err(Down::Ended),
+            Ok(Err(refused)) => Err(cannot_attach(&refused)),
+            Err(error) => Err(cannot_attach(&error)),
+        }
     }
 
     async fn connect(&self) -> Result<Connection<StateMachineServiceClient>, Down> {
