@@ -1,18 +1,20 @@
 //! The leader wakes its state machine, and starts its effects.
 
 use protocol::client::effects::EffectsRequest;
-use protocol::level;
-use protocol::machine::CommandResult;
-use protocol::machine::agenda::{Agenda, Attempt, Event, MARK, Position, Report, Review, Summary};
+use protocol::machine::agenda::{Agenda, Attempt, Event, Position, Report, Review, Summary};
+use protocol::machine::{Applied, CommandResult};
 use raft::command::{Command, Kind};
-use raft::consensus::{Index, LogId, NodeId, Restored};
+use raft::consensus::{LogId, NodeId, Restored};
 use raft::pipeline::digest_commits::{MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::EntriesEvent;
 
-use super::fixture::{self, Machine, attached, commits, run, three};
+use super::fixture::{self, Machine, attached_with, commits, run, three};
 use crate::support::membership;
 
 type Node = fixture::Node<Program>;
+
+const WITH_AGENDA: bool = true;
+const WITHOUT_AGENDA: bool = false;
 
 /// Each command is an effect, until an event ends it. The test sets the wake-up.
 #[derive(Default)]
@@ -54,11 +56,9 @@ impl Machine for Program {
                 self.effects.push(Position(self.applied_index, 0));
             }
         }
-        Some(MachineEvent::Applied { results: vec![CommandResult::Skipped; entries.len()] })
-    }
-
-    fn told(&self) -> Option<EntriesEvent> {
-        self.tells.then(|| EntriesEvent::Agenda(Index(self.applied_index), self.agenda()))
+        let results = vec![CommandResult::Skipped; entries.len()];
+        let agenda = self.tells.then(|| (self.applied_index, self.agenda()));
+        Some(MachineEvent::Applied(Applied { results, agenda, ..Applied::default() }))
     }
 }
 
@@ -83,27 +83,28 @@ impl Program {
             listed: new.map(|it| (*it, summary(*it))).collect(),
             problem,
             ended: running.into_iter().filter_map(|it| Some((it, self.outcome.clone()?))).collect(),
+            queues: None,
         }
     }
 }
 
 impl Node {
-    fn with_agenda(id: NodeId, mark: &str) -> Self {
+    fn with_agenda(id: NodeId, has_agenda: bool) -> Self {
         let mut node = Self::new(id, Restored::default(), commits(), Program::default());
-        node.tell(attached(0, LogId::default(), "program", &(level::added_to("1") + mark)));
+        node.tell(attached_with(0, LogId::default(), "program", |can| can.has_agenda = has_agenda));
         node
     }
 
-    fn alone(mark: &str) -> Self {
-        let mut node = Self::with_agenda(NodeId(1), mark);
+    fn alone(has_agenda: bool) -> Self {
+        let mut node = Self::with_agenda(NodeId(1), has_agenda);
         node.inbox.push(EntriesEvent::Bootstrap(membership(&[1], &[])));
         node.pass_ms(1_000);
         node
     }
 
-    fn attach_again(&mut self, mark: &str) {
+    fn attach_again(&mut self, has_agenda: bool) {
         let applied = self.stage.raft().last();
-        self.tell(attached(1, applied, "program", &(level::added_to("2") + mark)));
+        self.tell(attached_with(1, applied, "program", |can| can.has_agenda = has_agenda));
         self.pass_ms(100);
     }
 
@@ -115,7 +116,7 @@ impl Node {
 #[test]
 fn one_event_comes_at_the_wanted_time_and_an_idle_leader_does_nothing() {
     for (wanted_ms, expected_ms) in [(5_005, 5_010), (0, 2_030)] {
-        let mut node = Node::alone(MARK);
+        let mut node = Node::alone(WITH_AGENDA);
         node.machine.wake_at_ms = Some(wanted_ms);
         node.submit(Kind::Apply, "x");
         node.machine.outcome = Some(Attempt::Gone);
@@ -130,7 +131,7 @@ fn one_event_comes_at_the_wanted_time_and_an_idle_leader_does_nothing() {
 #[test]
 fn timers_are_polled_only_where_the_answers_have_no_agenda() {
     for (tells, polls) in [(false, 21), (true, 0)] {
-        let mut node = Node::alone(MARK);
+        let mut node = Node::alone(WITH_AGENDA);
         let before = node.machine.reviews;
         (node.machine.tells, node.machine.wake_at_ms) = (tells, Some(5_005));
         for _ in 0..20 {
@@ -148,7 +149,7 @@ fn timers_are_polled_only_where_the_answers_have_no_agenda() {
 
 #[test]
 fn program_that_is_always_due_gets_at_most_an_event_a_tick_and_a_warning() {
-    let mut node = Node::alone(MARK);
+    let mut node = Node::alone(WITH_AGENDA);
     (node.machine.wake_at_ms, node.machine.is_restless) = (Some(0), true);
     node.submit(Kind::Apply, "x");
     node.pass_ms(11_000);
@@ -158,7 +159,7 @@ fn program_that_is_always_due_gets_at_most_an_event_a_tick_and_a_warning() {
 
 #[test]
 fn session_expires_in_an_idle_cluster_and_a_machine_without_an_agenda_gets_no_event() {
-    let mut node = Node::alone("");
+    let mut node = Node::alone(WITHOUT_AGENDA);
     let _answer = node.submit(Kind::OpenSession, Command::ttl_body(500));
     node.pass_ms(510);
     let opened = node.stage.raft().last().index;
@@ -173,7 +174,7 @@ fn session_expires_in_an_idle_cluster_and_a_machine_without_an_agenda_gets_no_ev
 
 #[test]
 fn step_of_the_clock_is_written_before_the_next_command() {
-    let mut node = Node::alone(MARK);
+    let mut node = Node::alone(WITH_AGENDA);
     node.machine.events.clear();
     let before_ms = node.clock_ms;
     node.clock_ms += 1_000_000;
@@ -185,7 +186,7 @@ fn step_of_the_clock_is_written_before_the_next_command() {
 
 #[test]
 fn timers_move_with_a_time_that_is_set_back() {
-    let mut node = Node::alone(MARK);
+    let mut node = Node::alone(WITH_AGENDA);
     node.clock_ms += 1_000_000;
     node.machine.wake_at_ms = Some(0);
     node.submit(Kind::Apply, "x");
@@ -203,7 +204,7 @@ fn timers_move_with_a_time_that_is_set_back() {
 /// Found by review.
 #[test]
 fn listing_that_fails_once_is_repeated_on_an_idle_cluster() {
-    let mut node = Node::alone(MARK);
+    let mut node = Node::alone(WITH_AGENDA);
     node.machine.problem = Some("locked".to_owned());
     node.submit(Kind::Apply, "x");
     node.pass_ms(1_100);
@@ -213,10 +214,10 @@ fn listing_that_fails_once_is_repeated_on_an_idle_cluster() {
 /// Found by review.
 #[test]
 fn version_without_an_agenda_shows_no_effects_and_can_be_resumed() {
-    let mut node = Node::alone(MARK);
+    let mut node = Node::alone(WITH_AGENDA);
     node.submit(Kind::Apply, "x");
     node.pass_ms(100);
-    node.attach_again("");
+    node.attach_again(WITHOUT_AGENDA);
     assert_eq!(node.condition().effects, None);
     node.ask(|reply| EntriesEvent::Effects(EffectsRequest::Resume, reply)).unwrap();
 }
@@ -224,17 +225,17 @@ fn version_without_an_agenda_shows_no_effects_and_can_be_resumed() {
 /// Found by trying it as a new user would.
 #[test]
 fn corrected_program_need_not_wait_for_the_end_of_a_pause() {
-    let mut node = Node::alone(MARK);
+    let mut node = Node::alone(WITH_AGENDA);
     node.machine.outcome = Some(Attempt::Failed(String::new()));
     node.submit(Kind::Apply, "x");
     node.pass_ms(100);
-    node.attach_again(MARK);
+    node.attach_again(WITH_AGENDA);
     assert_eq!(node.machine.started.len(), 2);
 }
 
 #[test]
 fn failures_cost_no_entry_and_all_copies_get_one_outcome() {
-    let mut nodes = three(|id| Node::with_agenda(id, MARK), 100);
+    let mut nodes = three(|id| Node::with_agenda(id, WITH_AGENDA), 100);
     nodes[0].machine.outcome = Some(Attempt::Failed("no route".to_owned()));
     nodes[0].submit(Kind::Apply, "x");
     run(&mut nodes, 200);
@@ -265,7 +266,7 @@ fn failures_cost_no_entry_and_all_copies_get_one_outcome() {
 
 #[test]
 fn leader_that_is_cut_off_starts_nothing_and_its_successor_does() {
-    let mut nodes = three(|id| Node::with_agenda(id, MARK), 100);
+    let mut nodes = three(|id| Node::with_agenda(id, WITH_AGENDA), 100);
     nodes[0].machine.outcome = Some(Attempt::Failed(String::new()));
     nodes[0].submit(Kind::Apply, "x");
     run(&mut nodes, 20);

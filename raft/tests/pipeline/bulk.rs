@@ -3,14 +3,13 @@
 use bytes::Bytes;
 use protocol::machine::CommandResult;
 use raft::consensus::{Entry, Index, LogId, NodeId, Payload, Term};
-use raft::pipeline::digest_commits::MachineEvent;
 use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
 
 use super::entries::{append, leader_with_machine, pass, settle, stage, submission};
-use super::fixture::tell;
+use super::fixture::{batch_applied, tell};
 
 fn taken(stage: &mut DigestEntries) -> usize {
-    stage.run_second_stage(&mut Vec::new(), &mut Vec::new(), true).taken.len()
+    stage.run_second_stage(&mut Vec::new(), true).taken.len()
 }
 
 /// Gives a follower this many committed entries.
@@ -45,7 +44,7 @@ fn leader_applies_at_once_and_frees_the_entries_that_are_applied() {
     }
     assert!(is_cached(leader), "the state machine may restart and need it");
     let results = vec![CommandResult::Done(Bytes::new())];
-    tell(leader, Some(MachineEvent::Applied { results }));
+    tell(leader, Some(batch_applied(results)));
     pass(leader, 1);
     assert!(!is_cached(leader));
 }

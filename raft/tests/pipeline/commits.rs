@@ -1,26 +1,27 @@
 //! `digest_commits` applies each committed command once and answers it correctly, even if the state
 //! machine fails.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::client::{Answer, Outcome, QueryError, SubmitError};
+use protocol::level::FIRST_OF_STORE;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryKind;
+use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, LogId, MachineState, Payload, ReadId, Term};
 use raft::observe::counters::Ticket;
 use raft::pipeline::backlog::Backlog;
 use raft::pipeline::digest_commits::{
-    CommitsEvent, DigestCommits, LinkCall, MachineCall, MachineEvent, MachineTask, Read,
+    CommitsEvent, DetachCause, DigestCommits, MachineCall, MachineEvent, MachineTask, Read,
 };
 use raft::pipeline::pending::Waiting;
 use raft::pipeline::{QueryOutcome, StageError::Final, SubmitOutcome};
 use raft::session::{CommandId, SessionTable, checksum};
 use tokio::sync::oneshot;
 
-use super::fixture::attached;
+use super::fixture::{attached, attached_with, batch_applied, detached};
 
 /// A committed entry, and its caller.
 pub(crate) type Committed = (Entry, Option<Waiting>);
@@ -33,12 +34,14 @@ pub(crate) struct World {
     pub(crate) applied: Vec<(u64, Bytes)>,
     /// Batches that the state machine has not answered yet.
     pub(crate) unanswered: Vec<Vec<CommandResult>>,
+    /// Ids of the calls with queries.
     pub(crate) queries: Vec<u64>,
+    /// The versions that the link was told to wait for.
+    pub(crate) switches: Vec<Version>,
     /// Last indexes of the snapshots that the state machine was told to load.
     pub(crate) restores: Vec<u64>,
     /// Each change of the state machine's health.
     pub(crate) states: Vec<MachineState>,
-    calls: VecDeque<LinkCall>,
     reads: u64,
     refused: Vec<String>,
     pub(crate) discarded: Vec<String>,
@@ -57,9 +60,9 @@ impl World {
             applied: Vec::new(),
             unanswered: Vec::new(),
             queries: Vec::new(),
+            switches: Vec::new(),
             restores: Vec::new(),
             states: Vec::new(),
-            calls: VecDeque::new(),
             reads: 0,
             refused: Vec::new(),
             discarded: Vec::new(),
@@ -77,9 +80,7 @@ impl World {
     pub(crate) fn run(&mut self, call: impl FnOnce(&mut DigestCommits)) {
         call(&mut self.stage);
         self.states.extend(self.stage.flush());
-        self.calls.extend(std::iter::from_fn(|| self.stage.next_link_call()));
-        while let Some(call) = self.calls.pop_front() {
-            let LinkCall::Task(MachineCall { attachment, task }) = call else { panic!("{call:?}") };
+        while let Some(MachineCall { attachment, task }) = self.stage.next_link_call() {
             assert_eq!(attachment, self.attachment);
             match task {
                 MachineTask::Apply { first, entries } => {
@@ -98,18 +99,23 @@ impl World {
                     }
                     self.unanswered.push(results);
                 }
-                MachineTask::Query { query, .. } => self.queries.push(query),
-                MachineTask::Queries { .. } => unreachable!("this machine announces none"),
-                MachineTask::Restore(meta) => self.restores.push(meta.last.index.0),
+                MachineTask::Read { call, .. } => self.queries.push(call),
+                MachineTask::Restore(meta, _) => self.restores.push(meta.last.index.0),
+                MachineTask::Switch(version) => self.switches.push(version),
                 MachineTask::Refuse(reason) => self.refused.push(reason),
                 MachineTask::Discard(reason) => self.discarded.push(reason),
-                MachineTask::Checksum(_) | MachineTask::Review(_) => panic!("unexpected: {task:?}"),
+                MachineTask::Checksum(_)
+                | MachineTask::Review(_)
+                | MachineTask::Run(_)
+                | MachineTask::Repeat(_)
+                | MachineTask::GoBack(_)
+                | MachineTask::KeepTables => panic!("unexpected: {task:?}"),
             }
         }
     }
 
-    pub(crate) fn handle(&mut self, event: CommitsEvent) {
-        self.run(|stage| stage.handle(&mut vec![event]));
+    pub(crate) fn handle(&mut self, event: CommitsEvent<'_>) {
+        self.run(|stage| stage.handle(event));
     }
 
     pub(crate) fn tick(&mut self, now: u64) {
@@ -117,15 +123,16 @@ impl World {
     }
 
     pub(crate) fn machine(&mut self, event: MachineEvent) {
-        self.stage.on_link_event(event.into());
-        self.run(|_| {});
+        self.run(|stage| stage.on_link_events([event]));
     }
 
-    /// Connects a state machine.
+    /// Connects a store of the first level, which is given any command.
     pub(crate) fn attach(&mut self, applied: u64) {
         self.attachment += 1;
         self.unanswered.clear();
-        self.machine(attached(self.attachment, id(applied), "kv", ""));
+        self.machine(attached_with(self.attachment, id(applied), "kv", |can| {
+            can.level = Some(FIRST_OF_STORE);
+        }));
     }
 
     /// Accepts the state machine. Returns the index from which it must be fed.
@@ -142,13 +149,13 @@ impl World {
     }
 
     pub(crate) fn detach(&mut self) {
-        self.machine(MachineEvent::Detached { reason: "killed".to_owned(), poison: None });
+        self.machine(detached("killed", DetachCause::Other));
     }
 
     pub(crate) fn answer_all(&mut self) {
         while !self.unanswered.is_empty() {
             let results = self.unanswered.remove(0);
-            self.machine(MachineEvent::Applied { results });
+            self.machine(batch_applied(results));
         }
     }
 
@@ -239,8 +246,8 @@ fn read_for(
     let (reply, answer) = oneshot::channel();
     world.reads += 1;
     let id = ReadId(world.reads);
-    world.stage.reads.add(id, Read::new("GET".into(), 100, backlog, reply), None);
-    world.run(|stage| stage.reads.confirm(id, Index(read_index)));
+    world.stage.handle(CommitsEvent::Read(id, Read::new("GET".into(), 100, backlog, reply), None));
+    world.handle(CommitsEvent::ReadConfirmed(id, Index(read_index)));
     answer
 }
 
@@ -264,12 +271,15 @@ fn reads_stop_when_client_ignores_answers() {
 
 #[test]
 fn machine_gets_a_limited_number_of_queries() {
-    let mut world = World::attached();
+    // Unlike the store, it takes one query in each call.
+    let mut world = World::new();
+    world.machine(attached(0, id(0), "counter"));
+    world.start_feed();
     let _callers: Vec<_> = (0..200).map(|_| read_at(&mut world, 0)).collect();
     let sent = world.queries.clone();
     assert_eq!(sent.len(), 16);
     let result = CommandResult::Done(Bytes::new());
-    world.machine(MachineEvent::Answered { query: sent[0], result });
+    world.machine(MachineEvent::Answered { call: sent[0], results: vec![result] });
     assert_eq!(world.queries.len(), 17, "the next query is sent");
 }
 
@@ -279,9 +289,9 @@ fn unread_answers_count_in_backlog() {
     let backlog = Backlog::new(Arc::default());
     let mut answers: Vec<_> = (0..65).map(|_| read_for(&mut world, 0, backlog.clone())).collect();
     while !world.queries.is_empty() {
-        let query = world.queries.remove(0);
+        let call = world.queries.remove(0);
         let result = CommandResult::Done(vec![7; 1024 * 1024].into());
-        world.machine(MachineEvent::Answered { query, result });
+        world.machine(MachineEvent::Answered { call, results: vec![result] });
     }
     assert!(backlog.is_full());
     assert_eq!(answers.pop().unwrap().try_recv().unwrap(), Err(QueryError::Busy.into()));
@@ -424,7 +434,7 @@ fn machine_of_another_type_is_refused() {
 fn wrong_number_of_results_detaches_machine() {
     let mut world = World::attached();
     let mut answer = world.commit_one(command(1, 0, 0));
-    world.machine(MachineEvent::Applied { results: Vec::new() });
+    world.machine(batch_applied(Vec::new()));
     assert_eq!(world.refused.len(), 1);
     assert!(answer.try_recv().is_err(), "the outcome is not known");
 }
@@ -440,9 +450,9 @@ fn reads_wait_for_index_across_machine_restart() {
     world.detach();
     world.accept(1);
     assert_eq!(world.queries.len(), 2, "the query is repeated");
-    let query = world.queries[1];
+    let call = world.queries[1];
     let result = CommandResult::Done(Bytes::from_static(b"v"));
-    world.machine(MachineEvent::Answered { query, result });
+    world.machine(MachineEvent::Answered { call, results: vec![result] });
     let outcome = Outcome::Done(Bytes::from_static(b"v"));
     assert_eq!(answer.try_recv().unwrap(), Ok(Answer { read_index: 1, outcome }));
 }

@@ -3,29 +3,38 @@
 use bytes::Bytes;
 use protocol::client::Outcome;
 use protocol::machine::CommandResult;
-use protocol::machine::failure::{ENDED, RAISED};
+use protocol::machine::failure::{ENDED, Failure, FailureKind, RAISED, RESTARTS};
 use protocol::machine::versions::Version;
 use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, NodeId, Restored};
 use raft::membership::starts::Proof;
-use raft::pipeline::digest_commits::{MachineEvent, MachineTask};
+use raft::pipeline::digest_commits::{DetachCause, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::{EntriesEvent, Verdicts};
 use raft::pipeline::machine_link::versions::OwnFiles;
 
-use super::fixture::{self, Machine, attached, commits, run, three};
+use super::fixture::{self, Machine, attached, batch_applied, commits, detached, run, three};
 use crate::recorded::sentence;
 
 type Node = fixture::Node<Counter>;
+
+#[derive(Clone, Copy, Debug)]
+struct Failing {
+    kind: FailureKind,
+    reason: &'static str,
+    blames_command: bool,
+}
+
+const RAISES: Failing =
+    Failing { kind: FailureKind::Restarting, reason: RAISED, blames_command: true };
+const ENDS: Failing = Failing { reason: ENDED, blames_command: false, ..RAISES };
 
 /// A program that counts commands. The count is its checksum.
 #[derive(Default)]
 struct Counter {
     /// `None` while the program does not run.
     count: Option<u64>,
-    /// The status with which the program fails at the command `odd`.
-    fails_with: Option<&'static str>,
-    /// Follows that status.
-    detail: &'static str,
+    /// How the program fails at the command `odd`.
+    fails_with: Option<Failing>,
     /// What the program adds at that command.
     odd: u64,
     /// What a durable program has applied. It does not start again after a discard.
@@ -40,53 +49,59 @@ impl Machine for Counter {
         let starts = self.count.is_none() && self.ticks.is_multiple_of(20) && !self.is_discarded;
         starts.then(|| {
             self.count = Some(0);
-            attached(0, self.stored.unwrap_or_default(), "program", &protocol::level::added_to("1"))
+            attached(0, self.stored.unwrap_or_default(), "program")
         })
     }
 
     fn execute(&mut self, task: MachineTask) -> Option<MachineEvent> {
         let count = self.count.as_mut()?;
-        let (reason, poison) = match task {
+        let (reason, cause) = match task {
             MachineTask::Checksum(index) => {
                 return Some(MachineEvent::Checksum { index, checksum: Ok(*count) });
             }
             MachineTask::Apply { first, entries } => {
                 let entries = entries.decode().unwrap();
                 let odd = (first.0..).zip(&entries).find(|(_, entry)| entry.command == "odd");
-                let Some((reason, (index, _))) = self.fails_with.zip(odd) else {
+                let Some((failing, (index, _))) = self.fails_with.zip(odd) else {
                     let commands = entries.iter().filter(|entry| !entry.command.is_empty());
                     *count += commands
                         .map(|it| if it.command == "odd" { self.odd } else { 1 })
                         .sum::<u64>();
                     let results = vec![CommandResult::Done(Bytes::new()); entries.len()];
-                    return Some(MachineEvent::Applied { results });
+                    return Some(batch_applied(results));
                 };
-                (format!("{reason}{}", self.detail), Some(Index(index)))
+                let Failing { kind, reason, blames_command } = failing;
+                let failure = Failure {
+                    kind,
+                    reason: reason.to_owned(),
+                    poison: Some(index),
+                    blames_command,
+                };
+                (failure.to_string(), failure.into())
             }
-            MachineTask::Refuse(reason) => (reason, None),
+            MachineTask::Refuse(reason) => (reason, DetachCause::Other),
             MachineTask::Discard(reason) => {
                 self.is_discarded = self.stored.is_some();
-                (reason, None)
+                (reason, DetachCause::Other)
             }
-            other @ (MachineTask::Query { .. }
-            | MachineTask::Queries { .. }
-            | MachineTask::Restore(_)
+            other @ (MachineTask::Read { .. }
+            | MachineTask::Run(_)
+            | MachineTask::Repeat(_)
+            | MachineTask::GoBack(_)
+            | MachineTask::KeepTables
+            | MachineTask::Switch(_)
+            | MachineTask::Restore(..)
             | MachineTask::Review(_)) => panic!("{other:?}"),
         };
         self.count = None;
-        Some(MachineEvent::Detached { reason, poison })
+        Some(MachineEvent::Detached { reason, cause })
     }
 }
 
 impl Node {
     fn counting(id: NodeId, log: Restored) -> Self {
         let commits = commits().with_compare_interval(Some(50));
-        let mut node = Self::new(
-            id,
-            log,
-            commits,
-            Counter { odd: 1, detail: ": KeyError", ..Counter::default() },
-        );
+        let mut node = Self::new(id, log, commits, Counter { odd: 1, ..Counter::default() });
         node.inbox.push(EntriesEvent::OwnFiles(Some(Box::<OwnFiles>::default())));
         node
     }
@@ -167,7 +182,7 @@ fn copies_without_a_majority_are_reported_and_stay() {
 fn command_that_is_committed_before_the_last_checksum_was_computed_is_compared() {
     let mut nodes = cluster();
     for node in &mut nodes {
-        node.tell(MachineEvent::Detached { reason: ENDED.to_owned(), poison: None });
+        node.tell(detached(ENDED, DetachCause::Ended));
         (node.machine.count, node.machine.is_discarded) = (None, true);
     }
     nodes[0].ask(|reply| EntriesEvent::Compare { asks: true, reply });
@@ -209,7 +224,7 @@ fn long_checksum_is_no_failure() {
 fn command_that_the_leader_is_still_applying_is_not_skipped() {
     let mut nodes = cluster();
     (nodes[0].is_paused, nodes[1].machine.fails_with, nodes[2].machine.fails_with) =
-        (true, Some(RAISED), Some(RAISED));
+        (true, Some(RAISES), Some(RAISES));
     let mut answer = nodes[0].submit(Kind::Apply, "odd");
     run(&mut nodes, 40);
     nodes[0].is_paused = false;
@@ -223,7 +238,7 @@ fn command_that_the_leader_is_still_applying_is_not_skipped() {
 fn durable_copy_that_applied_a_skipped_command_before_its_restart_starts_over() {
     let mut nodes = cluster();
     for node in &mut nodes {
-        (node.is_paused, node.machine.fails_with) = (true, Some(RAISED));
+        (node.is_paused, node.machine.fails_with) = (true, Some(RAISES));
     }
     nodes[0].submit(Kind::Apply, "odd");
     run(&mut nodes, 20);
@@ -238,7 +253,7 @@ fn durable_copy_that_applied_a_skipped_command_before_its_restart_starts_over() 
 }
 
 /// Returns the answer to a command at which the copies fail in these ways.
-fn answer_to_odd(nodes: &mut [Node], failures: [Option<&'static str>; 3]) -> Option<Outcome> {
+fn answer_to_odd(nodes: &mut [Node], failures: [Option<Failing>; 3]) -> Option<Outcome> {
     nodes.iter_mut().zip(failures).for_each(|(node, failure)| node.machine.fails_with = failure);
     let mut answer = nodes[0].submit(Kind::Apply, "odd");
     run(nodes, 400);
@@ -247,8 +262,8 @@ fn answer_to_odd(nodes: &mut [Node], failures: [Option<&'static str>; 3]) -> Opt
 
 #[test]
 fn command_is_skipped_if_a_majority_raises_and_no_copy_has_applied_it() {
-    let (raises, ends) = (Some(RAISED), Some(ENDED));
-    let refused = Outcome::Refused(format!("not applied: {RAISED}: KeyError").into());
+    let (raises, ends) = (Some(RAISES), Some(ENDS));
+    let refused = Outcome::Refused(format!("not applied: {RAISED}").into());
     for (failures, running, is_skipped) in [
         ([raises, raises, raises], 3, true),
         ([ends, raises, raises], 3, true),
@@ -277,7 +292,7 @@ fn acknowledged_command_is_not_skipped_if_it_raises_later() {
             if restarts_raft {
                 node.restart();
             }
-            (node.machine.count, node.machine.fails_with) = (None, Some(RAISED));
+            (node.machine.count, node.machine.fails_with) = (None, Some(RAISES));
         }
         run(&mut nodes, 600);
         assert!(nodes.iter_mut().all(|node| node.condition().skipped.is_none()));
@@ -290,18 +305,22 @@ fn acknowledged_command_is_not_skipped_if_it_raises_later() {
 }
 
 #[test]
-fn recorded_failures_decide_whether_a_command_is_skipped() {
-    for (name, expected) in [
-        ("failure/raised", Some("the program raised an exception: KeyError (at entry 1)")),
-        ("failure/panicked-at-command", Some(sentence("failure/panicked-at-command"))),
-        ("failure/panicked", None),
-        ("failure/ended-at-entry", None),
+fn only_a_blamed_command_is_skipped_and_its_refusal_is_said_as_recorded() {
+    use FailureKind::{Panicked, Restarting};
+
+    for (name, kind, expected) in [
+        (
+            "failure/raised",
+            Restarting,
+            Some("the program raised an exception: KeyError (at entry 1)"),
+        ),
+        ("failure/panicked-at-command", Panicked, Some(sentence("failure/panicked-at-command"))),
+        ("failure/panicked", Panicked, None),
+        ("failure/ended-at-entry", Restarting, None),
     ] {
-        let mut nodes = cluster();
-        for node in &mut nodes {
-            node.machine.detail = "";
-        }
+        let reason = sentence(name).trim_end_matches(RESTARTS);
+        let failing = Failing { kind, reason, blames_command: expected.is_some() };
         let refusal = expected.map(|text| Outcome::Refused(format!("not applied: {text}").into()));
-        assert_eq!(answer_to_odd(&mut nodes, [Some(sentence(name)); 3]), refusal, "{name}");
+        assert_eq!(answer_to_odd(&mut cluster(), [Some(failing); 3]), refusal, "{name}");
     }
 }

@@ -13,7 +13,7 @@ use raft::consensus::{
 };
 use raft::membership::autopilot::{Autopilot, GossipMember, Policy};
 use raft::peer::peer_contract::LeaveAnswer;
-use raft::pipeline::digest_commits::{DigestCommits, MachineEvent, MachineTask};
+use raft::pipeline::digest_commits::{DigestCommits, MachineTask};
 use raft::pipeline::digest_entries::{
     DigestEntries, EntriesActions, EntriesEvent, FetchFor, MAX_WAITING_CALLERS, Submission,
 };
@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::commits::entry;
-use super::fixture::{attached, commits_at_floor, tell};
+use super::fixture::{attached, batch_applied, commits_at_floor, tell};
 use crate::support::membership;
 use crate::support::victim::agree_up_to;
 
@@ -132,6 +132,7 @@ pub(crate) fn submission(body: Bytes) -> (EntriesEvent, oneshot::Receiver<Submit
         sequence: 0,
         acked_below: 0,
         body,
+        caller: None,
         timeout_ticks: 50,
         reply,
     });
@@ -156,13 +157,13 @@ pub(crate) fn taken(stage: &mut DigestEntries) -> Vec<u64> {
 
 /// Connects a state machine, and runs the second stage.
 pub(crate) fn attach(stage: &mut DigestEntries, applied: LogId) -> EntriesActions {
-    tell(stage, Some(attached(1, applied, "kv", &protocol::level::store_version()))).0
+    tell(stage, Some(attached(1, applied, "kv"))).0
 }
 
 /// Answers the oldest batch, which has one entry.
 fn apply_one(stage: &mut DigestEntries) -> EntriesActions {
     let results = vec![CommandResult::Done(Bytes::new())];
-    tell(stage, Some(MachineEvent::Applied { results })).0
+    tell(stage, Some(batch_applied(results))).0
 }
 
 /// The only voter, with a state machine that has applied all entries.
@@ -329,8 +330,7 @@ fn machine_with_foreign_log_is_refused() {
     let beyond = LogId::new(last.term, last.index.next());
     let other_term = LogId::new(Term(last.term.0 + 1), last.index);
     for applied in [beyond, other_term] {
-        let (_, tasks) =
-            tell(&mut stage, Some(attached(1, applied, "kv", &protocol::level::store_version())));
+        let (_, tasks) = tell(&mut stage, Some(attached(1, applied, "kv")));
         let [MachineTask::Refuse(reason)] = &tasks[..] else { panic!("{applied}") };
         assert_contains!(reason, "fed from another log");
     }

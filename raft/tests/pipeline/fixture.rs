@@ -7,15 +7,13 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use protocol::level::FLOOR;
-use protocol::tables::execution::{Answer, Order};
+use protocol::machine::{Applied, Capabilities, CommandResult, Info};
 use raft::command::{Command, Kind};
 use raft::consensus::{
     Config, Entry, Envelope, HardState, Index, LogId, MachineState, Membership, Message, NodeId,
     Payload, Raft, Restored, Term,
 };
-use raft::pipeline::digest_commits::{
-    DigestCommits, LinkCall, LinkEvent, MachineEvent, MachineTask,
-};
+use raft::pipeline::digest_commits::{DetachCause, DigestCommits, MachineEvent, MachineTask};
 use raft::pipeline::digest_entries::{
     Condition, DigestEntries, EntriesActions, EntriesEvent, Greeting, Heard, Turn,
 };
@@ -42,16 +40,6 @@ pub(crate) trait Machine {
     }
 
     fn execute(&mut self, task: MachineTask) -> Option<MachineEvent>;
-
-    /// Only tables get orders.
-    fn obey(&mut self, order: Order) -> Option<Answer> {
-        panic!("{:?}", LinkCall::Order(0, order))
-    }
-
-    /// Returns the agenda from its last answer to a batch.
-    fn told(&self) -> Option<EntriesEvent> {
-        None
-    }
 }
 
 pub(crate) struct Node<M> {
@@ -60,14 +48,14 @@ pub(crate) struct Node<M> {
     /// The events for the first stage at the next tick.
     pub(crate) inbox: Vec<EntriesEvent>,
     /// The events for the second stage at the next tick.
-    pub(crate) answers: Vec<LinkEvent>,
+    pub(crate) answers: Vec<MachineEvent>,
     /// Only `pass_ms` and the test move it.
     pub(crate) clock_ms: u64,
     /// While set, the state machine answers only pings, and `calls` wait.
     pub(crate) is_paused: bool,
     /// Whether the data directory takes the note that the state is doubtful.
     pub(crate) notes_doubt: bool,
-    calls: VecDeque<LinkCall>,
+    calls: VecDeque<MachineTask>,
 }
 
 /// Returns the second stage of a node without a snapshot.
@@ -151,8 +139,8 @@ impl<M: Machine> Node<M> {
     }
 
     /// Lets the link report this at the next tick.
-    pub(crate) fn tell(&mut self, event: impl Into<LinkEvent>) {
-        self.answers.push(event.into());
+    pub(crate) fn tell(&mut self, event: MachineEvent) {
+        self.answers.push(event);
     }
 
     /// The log gets the results that the second stage has appended. Returns the messages for the peers.
@@ -164,27 +152,22 @@ impl<M: Machine> Node<M> {
     /// Returns the messages for the peers.
     fn tick(&mut self) -> Vec<Envelope> {
         self.clock_ms += TICK_MS;
-        self.answers.extend(self.machine.tick().map(LinkEvent::from));
-        self.machine.told().into_iter().for_each(|agenda| self.stage.handle_extra(agenda));
+        self.answers.extend(self.machine.tick());
         if self.notes_doubt && self.stage.result_news().is_doubtful {
-            self.stage.handle_extra(EntriesEvent::DoubtNoted);
+            self.inbox.push(EntriesEvent::DoubtNoted);
         }
         self.inbox.push(EntriesEvent::Tick);
         let inbox = std::mem::take(&mut self.inbox);
         let mut sent = settle_at(&mut self.stage, inbox, self.clock_ms).send;
         loop {
-            let actions = self.stage.run_second_stage(&mut self.answers, &mut Vec::new(), true);
-            self.calls.extend(std::iter::from_fn(|| self.stage.next_link_call()));
+            let actions = self.stage.run_second_stage(&mut self.answers, true);
+            self.calls.extend(tasks(&mut self.stage));
             sent.extend(self.sync(actions));
             if self.is_paused {
                 self.tell(MachineEvent::Alive);
                 return sent;
             }
-            self.answers.extend(self.calls.drain(..).filter_map(|call| match call {
-                LinkCall::Task(call) => self.machine.execute(call.task).map(LinkEvent::from),
-                LinkCall::Order(_, order) => self.machine.obey(order).map(LinkEvent::Answer),
-                LinkCall::KeepTables => None,
-            }));
+            self.answers.extend(self.calls.drain(..).filter_map(|task| self.machine.execute(task)));
             if !M::ANSWERS_AT_ONCE || self.answers.is_empty() {
                 return sent;
             }
@@ -197,15 +180,52 @@ pub(crate) fn tell(
     stage: &mut DigestEntries,
     event: Option<MachineEvent>,
 ) -> (EntriesActions, Vec<MachineTask>) {
-    let mut told = event.into_iter().map(LinkEvent::from).collect();
-    let actions = stage.run_second_stage(&mut told, &mut Vec::new(), false);
-    let task = |call| if let LinkCall::Task(call) = call { call.task } else { panic!("{call:?}") };
-    (actions, std::iter::from_fn(|| stage.next_link_call()).map(task).collect())
+    let actions = stage.run_second_stage(&mut Vec::from_iter(event), false);
+    (actions, tasks(stage).collect())
 }
 
-pub(crate) fn attached(attachment: u64, applied: LogId, name: &str, version: &str) -> MachineEvent {
-    let (name, version) = (name.to_owned(), version.to_owned());
-    MachineEvent::Attached { attachment, applied, name, version }
+fn tasks(stage: &mut DigestEntries) -> impl Iterator<Item = MachineTask> {
+    std::iter::from_fn(|| stage.next_link_call()).map(|call| call.task)
+}
+
+/// Returns what a state machine of this build says about itself.
+pub(crate) fn info(applied: LogId, name: &str) -> Info {
+    Info {
+        name: name.to_owned(),
+        applied_term: applied.term.0,
+        applied_index: applied.index.0,
+        can: Capabilities::of_type(name),
+        ..Info::default()
+    }
+}
+
+pub(crate) fn attached(attachment: u64, applied: LogId, name: &str) -> MachineEvent {
+    attached_with(attachment, applied, name, |_| {})
+}
+
+/// The same for a state machine that can do more or less than the others of its type.
+pub(crate) fn attached_with(
+    attachment: u64,
+    applied: LogId,
+    name: &str,
+    change: impl FnOnce(&mut Capabilities),
+) -> MachineEvent {
+    let mut info = Box::new(info(applied, name));
+    change(&mut info.can);
+    MachineEvent::Attached { attachment, info }
+}
+
+pub(crate) fn detached(reason: &str, cause: DetachCause) -> MachineEvent {
+    MachineEvent::Detached { reason: reason.to_owned(), cause }
+}
+
+/// The state machine fails at this entry each time, and does not blame the command.
+pub(crate) fn poison(entry: Index) -> DetachCause {
+    DetachCause::Poison { entry, blamed_error: None }
+}
+
+pub(crate) fn batch_applied(results: Vec<CommandResult>) -> MachineEvent {
+    MachineEvent::Applied(Applied { results, ..Applied::default() })
 }
 
 pub(crate) fn greet(peer: u64, greeting: Greeting) -> EntriesEvent {
@@ -232,7 +252,8 @@ pub(crate) fn run(nodes: &mut [Node<impl Machine>], ticks: usize) {
         let sent = nodes[from].tick();
         if let Some((NodeId(leader), plea)) = nodes[from].stage.take_plea() {
             let leader = &mut nodes[usize::try_from(leader).unwrap() - 1];
-            leader.stage.handle_extra(EntriesEvent::Plea(NodeId(from as u64 + 1), plea));
+            let plea = EntriesEvent::Plea(NodeId(from as u64 + 1), plea);
+            leader.inbox.push(plea);
         }
         for to in (0..count).filter(|to| *to != from) {
             let peer = NodeId(to as u64 + 1);

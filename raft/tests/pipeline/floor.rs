@@ -6,11 +6,10 @@ use protocol::level::{FLOOR, Level, LevelStatus};
 use raft::command::{Command, HEADER_BYTES, Kind};
 use raft::consensus::{Index, LogId, NodeId, Payload, Restored};
 use raft::pipeline::StageError;
-use raft::pipeline::digest_commits::MachineEvent;
 use raft::pipeline::digest_entries::{EntriesEvent, Greeting, Heard, Turn};
 use tokio_util::sync::CancellationToken;
 
-use super::fixture::{self, commits, old_log, payload, run, three};
+use super::fixture::{self, commits, detached, old_log, payload, poison, run, three};
 use super::tables::{Tables, tables_attached};
 
 type Node = fixture::Node<Tables>;
@@ -109,7 +108,7 @@ fn old_command_that_breaks_the_program_is_quarantined_and_then_results_begin() {
     node.is_paused = true;
     node.tell(tables_attached(LogId::default()));
     node.pass_ms(10);
-    node.tell(MachineEvent::Detached { reason: "it ended".to_owned(), poison: Some(Index(4)) });
+    node.tell(detached("it ended", poison(Index(4))));
     node.pass_ms(5_000);
     assert!(node.is_turned_away(Kind::Apply, "early"), "each copy would have to run it");
     assert!(!node.is_turned_away(Kind::Quarantine, Command::quarantine_body(Index(4))));

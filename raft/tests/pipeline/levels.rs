@@ -13,14 +13,16 @@ use raft::session::Sessions;
 use tokio::sync::oneshot;
 
 use super::commits::{World, command, entry, entry_of};
-use super::fixture::{self, Machine, attached, commits, greet, run, three};
+use super::fixture::{
+    self, Machine, attached, attached_with, batch_applied, commits, greet, run, three,
+};
 
 pub(super) const NEXT: Level = KNOWN + 1;
 
 type Node = fixture::Node<Store>;
 
 fn store(level: Level, applied: LogId) -> MachineEvent {
-    attached(0, applied, "kv", &format!("9.0.0+level.{level}"))
+    attached_with(0, applied, "kv", |can| can.level = Some(level))
 }
 
 /// A durable state machine that keeps its commands.
@@ -40,7 +42,7 @@ impl Machine for Store {
             self.commands.extend(Some(entry.command).filter(|command| !command.is_empty()));
             results.push(CommandResult::Skipped);
         }
-        Some(MachineEvent::Applied { results })
+        Some(batch_applied(results))
     }
 }
 
@@ -193,7 +195,7 @@ fn newer_store_gets_a_new_command_only_after_the_raise_also_in_a_replay() {
 fn all_nodes_know_when_a_sluggish_leader_is_behind_by_the_request_timeout() {
     let slow = |id| {
         let mut node = Node::new(id, Restored::default(), commits(), Store::default());
-        node.tell(attached(0, LogId::default(), "slow", ""));
+        node.tell(attached(0, LogId::default(), "slow"));
         node
     };
     let (mut nodes, mut answers) = (three(slow, 200), Vec::new());

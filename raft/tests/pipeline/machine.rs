@@ -4,12 +4,12 @@ use bytes::Bytes;
 use protocol::client::{QueryError, SubmitError};
 use raft::consensus::{Envelope, Index, MachineState, Message, NodeId};
 use raft::pipeline::StageError::{self, Final};
-use raft::pipeline::digest_commits::MachineEvent;
+use raft::pipeline::digest_commits::{CommitsEvent, DetachCause, MachineEvent};
 use raft::pipeline::digest_entries::{DigestEntries, EntriesActions, EntriesEvent};
 
 use super::commits::{World, command, read_at};
 use super::entries::{append, bootstrap, settle, stage, submission};
-use super::fixture::{Trio, commits};
+use super::fixture::{Trio, batch_applied, commits, detached, poison};
 use super::quarantine::quarantine;
 
 /// Ticks without progress before a state machine counts as broken.
@@ -94,7 +94,7 @@ fn sluggish_machine_with_long_queue_is_healthy() {
         pass(&mut world, now, now + TIMEOUT_TICKS - 1);
         now += TIMEOUT_TICKS - 1;
         let results = world.unanswered.remove(0);
-        world.machine(MachineEvent::Applied { results });
+        world.machine(batch_applied(results));
     }
     assert!(now > 3 * TIMEOUT_TICKS);
     assert_eq!(newest(&world), MachineState::Works);
@@ -134,11 +134,8 @@ fn callers_get_an_error_if_an_entry_breaks_the_program_each_time() {
     pass(&mut world, 0, 1);
     let mut write = world.commit_one(command(1, 0, 0));
     let mut read = read_at(&mut world, 1);
-    let detached = || {
-        let reason = "ValueError".to_owned();
-        MachineEvent::Detached { reason, poison: Some(Index(1)) }
-    };
-    world.machine(detached());
+    let fails = || detached("ValueError", poison(Index(1)));
+    world.machine(fails());
     pass(&mut world, 1, 14);
     assert!(write.try_recv().is_err() && read.try_recv().is_err(), "another node may lead soon");
     pass(&mut world, 14, 20);
@@ -155,7 +152,7 @@ fn callers_get_an_error_if_an_entry_breaks_the_program_each_time() {
     let mut skipping = world.commit_one(quarantine(2, 1));
     assert!(skipping.try_recv().is_ok());
     let mut next = world.commit_one(command(3, 0, 0));
-    world.machine(detached());
+    world.machine(fails());
     assert!(next.try_recv().is_err(), "the program restarts");
     let status = world.stage.status();
     assert!(status.machine.contains("Entry 1 will be skipped") && status.poison.is_none());
@@ -168,8 +165,7 @@ fn entry_that_was_applied_is_no_poison() {
     let mut world = World::attached();
     world.apply(&[command(1, 0, 0), command(2, 0, 0)]);
     for (entry, expected) in [(1, None), (2, None), (3, Some(Index(3)))] {
-        let poison = Some(Index(entry));
-        world.machine(MachineEvent::Detached { reason: "ended".to_owned(), poison });
+        world.machine(detached("ended", poison(Index(entry))));
         assert_eq!(world.stage.status().poison, expected);
         let names_quarantine = world.stage.status().machine.contains("quarantine");
         assert_eq!(names_quarantine, expected.is_some());
@@ -184,7 +180,7 @@ fn old_leader_with_broken_machine_releases_callers() {
     let mut write = world.commit_one(command(1, 0, 0));
     let mut read = read_at(&mut world, 1);
     let leader = Some(NodeId(2));
-    world.run(|stage| stage.set_other_leader(leader));
+    world.handle(CommitsEvent::OtherLeader(leader));
     pass(&mut world, 0, 10);
     assert!(write.try_recv().is_err() && read.try_recv().is_err(), "the machine may still answer");
     pass(&mut world, 10, 11);
@@ -205,7 +201,7 @@ fn query_that_crashed_machine_is_not_forwarded() {
     let mut world = impatient();
     let mut deadly = read_at(&mut world, 0);
     world.detach();
-    world.run(|stage| stage.set_other_leader(Some(NodeId(2))));
+    world.handle(CommitsEvent::OtherLeader(Some(NodeId(2))));
     pass(&mut world, 0, 11);
     assert_matches!(deadly.try_recv().unwrap(), Err(Final(QueryError::Unavailable { .. })));
 }
@@ -321,8 +317,8 @@ fn leader_with_recovered_machine_keeps_leadership() {
 fn entry_that_hangs_is_named_across_restarts_of_the_program() {
     let mut world = impatient();
     let stall = |world: &World| world.stage.status().stall.unwrap_or_default();
-    let restart = |world: &mut World, poison| {
-        world.machine(MachineEvent::Detached { reason: "no answer".to_owned(), poison });
+    let restart = |world: &mut World, cause| {
+        world.machine(detached("no answer", cause));
         world.accept(0);
     };
     world.feed(&[command(1, 0, 0)]);
@@ -330,9 +326,9 @@ fn entry_that_hangs_is_named_across_restarts_of_the_program() {
     assert_eq!(&*stall(&world), "");
     pass(&mut world, 30, 41);
     assert_eq!(&*stall(&world), "busy with entry 1 for 4 s");
-    restart(&mut world, None);
+    restart(&mut world, DetachCause::Other);
     assert_eq!(&*stall(&world), "busy with entry 1 for 4 s");
-    restart(&mut world, Some(Index(1)));
+    restart(&mut world, poison(Index(1)));
     assert!(stall(&world).starts_with("no answer. Entry 1 breaks the program each time"));
     world.accept(1);
     assert_eq!(&*stall(&world), "");

@@ -8,7 +8,7 @@ use super::fixture::{Trio, attached, tell};
 
 /// Returns how many entries record the type of the state machine, a while after that was attached.
 fn records_of_the_type(trio: &mut Trio) -> usize {
-    let attached = attached(0, LogId::default(), "counter", "1");
+    let attached = attached(0, LogId::default(), "counter");
     tell(&mut trio.stage, Some(attached));
     trio.pass(50);
     let raft = trio.stage.raft();

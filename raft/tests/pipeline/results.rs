@@ -1,31 +1,26 @@
 //! Copies of a program whose results depend on a package.
 
-use std::sync::Arc;
-
 use protocol::client::Outcome;
-use protocol::machine::CommandResult;
-use protocol::machine::Trace;
 use protocol::machine::agenda::Event;
 use protocol::machine::surroundings::Surroundings;
 use protocol::machine::versions::Version;
+use protocol::machine::{Applied, CommandResult, Trace};
 use raft::command::{Command, Kind};
 use raft::consensus::{Index, LogId, Message, NodeId, Restored, RoleName};
 use raft::pipeline::backlog::Backlog;
 use raft::pipeline::digest_commits::{
-    Capture, CommitsEvent, Detail, LinkEvent, MachineEvent, MachineTask,
+    Capture, CaptureRefused, DetachCause, MachineEvent, MachineTask,
 };
-use raft::pipeline::digest_entries::{DigestEntries, EntriesEvent};
+use raft::pipeline::digest_entries::EntriesEvent;
+use raft::session::SessionTable;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::fixture::{self, Machine, attached, commits, run, three};
+use super::entries::settle_at;
+use super::fixture::{self, Machine, attached_with, commits, detached, info, run, tell, three};
 use crate::support::membership;
 
 type Node = fixture::Node<Shop>;
-
-fn capture(stage: &mut DigestEntries, request: Capture) {
-    stage.run_second_stage(&mut Vec::new(), &mut vec![CommitsEvent::Capture(request)], false);
-}
 
 /// Answers everything with its tax.
 #[derive(Default)]
@@ -35,6 +30,8 @@ struct Shop {
     comparisons: usize,
     /// The checksum of its state.
     state: u64,
+    /// What entries will do when they are applied next.
+    traces: Vec<Trace>,
 }
 
 impl Machine for Shop {
@@ -42,17 +39,26 @@ impl Machine for Shop {
         let result = CommandResult::Done(self.tax.to_string().into());
         match task {
             MachineTask::Apply { .. } if self.loses_results => None,
-            MachineTask::Apply { entries, .. } => Some(MachineEvent::Applied {
-                results: vec![result; entries.decode().unwrap().len()],
-            }),
-            MachineTask::Query { query, .. } => Some(MachineEvent::Answered { query, result }),
+            MachineTask::Apply { first, entries } => {
+                let results = vec![result; entries.decode().unwrap().len()];
+                let end = first.0 + results.len() as u64;
+                let traces = self.traces.extract_if(.., |it| it.index < end).collect();
+                Some(MachineEvent::Applied(Applied { results, traces, ..Applied::default() }))
+            }
+            MachineTask::Read { call, .. } => {
+                Some(MachineEvent::Answered { call, results: vec![result] })
+            }
             MachineTask::Checksum(index) => {
                 self.comparisons += 1;
                 Some(MachineEvent::Checksum { index, checksum: Ok(self.state) })
             }
-            other @ (MachineTask::Queries { .. }
+            other @ (MachineTask::Run(_)
+            | MachineTask::Repeat(_)
+            | MachineTask::GoBack(_)
+            | MachineTask::KeepTables
+            | MachineTask::Switch(_)
             | MachineTask::Review(_)
-            | MachineTask::Restore(_)
+            | MachineTask::Restore(..)
             | MachineTask::Refuse(_)
             | MachineTask::Discard(_)) => panic!("{other:?}"),
         }
@@ -70,23 +76,28 @@ impl Node {
 
     /// Starts the program. It is durable if it has `applied` an entry.
     fn attach(&mut self, package: &str, applied: u64) {
-        let surroundings = Surroundings::new([("tax".to_owned(), package.to_owned())]);
-        let detail = Detail::Machine {
-            surroundings: Arc::new(surroundings),
-            is_durable: applied > 0,
-            lacks_program: None,
-            not_admitted: None,
-        };
         let term = self.stage.raft().term_at(Index(applied)).unwrap_or_default();
-        let event = attached(0, LogId::new(term, Index(applied)), "shop", "");
-        self.tell(LinkEvent::Machine(event, detail));
+        let mut info = Box::new(info(LogId::new(term, Index(applied)), "shop"));
+        info.is_durable = applied > 0;
+        info.program.surroundings = Surroundings::new([("tax".to_owned(), package.to_owned())]);
+        self.tell(MachineEvent::Attached { attachment: 0, info });
         self.machine.loses_results = false;
     }
 
-    /// The link tells what an entry has done, before the answers that wait.
     fn trace(&mut self, entry: u64, writes: Option<u32>) {
-        let traces = Detail::Traces(vec![Trace::new(entry, writes)]);
-        self.answers.insert(0, LinkEvent::Machine(MachineEvent::Alive, traces));
+        self.machine.traces.push(Trace::new(entry, writes));
+    }
+
+    /// Asks for the session table of a snapshot that ends at this entry.
+    fn capture(
+        &mut self,
+        at_least: Index,
+    ) -> Result<Result<SessionTable, CaptureRefused>, TryRecvError> {
+        let (reply, mut table) = oneshot::channel();
+        let request = EntriesEvent::Capture(Capture { at_least, reply });
+        settle_at(&mut self.stage, vec![request], self.clock_ms);
+        tell(&mut self.stage, None);
+        table.try_recv()
     }
 
     fn alone_with_tax() -> Self {
@@ -114,7 +125,14 @@ impl Node {
         let (reply, mut answer) = oneshot::channel();
         let (query, timeout_ticks, backlog) = ("".into(), 50, Backlog::default());
         self.inbox.push(if is_stale {
-            EntriesEvent::QueryCopy { query, index: Index(0), timeout_ticks, backlog, reply }
+            EntriesEvent::QueryCopy {
+                query,
+                index: Index(0),
+                is_watched: false,
+                timeout_ticks,
+                backlog,
+                reply,
+            }
         } else {
             EntriesEvent::Query { query, timeout_ticks, backlog, reply }
         });
@@ -168,9 +186,11 @@ fn replay_that_differs_waits_until_it_is_undone_or_accepted() {
         node.restart_with(7, package);
         node.pass_ms(2_000);
         assert_contains!(node.read(false), format!("entry {entry} gives another result"), cause);
-        let (reply, mut table) = oneshot::channel();
-        capture(&mut node.stage, Capture { at_least: Index(entry), reply });
-        assert_eq!(table.try_recv().unwrap_err(), TryRecvError::Closed, "no snapshot is kept");
+        assert_eq!(
+            node.capture(Index(entry)).unwrap_err(),
+            TryRecvError::Closed,
+            "no snapshot is kept"
+        );
     }
     node.restart_with(19, "1.0");
     node.pass_ms(2_000);
@@ -178,9 +198,7 @@ fn replay_that_differs_waits_until_it_is_undone_or_accepted() {
 
     node.restart_with(7, "2.0");
     node.pass_ms(2_000);
-    let (reply, mut has_waited) = oneshot::channel();
-    node.stage.handle_extra(EntriesEvent::Recompute(reply));
-    assert_eq!(has_waited.try_recv(), Ok(true));
+    assert!(node.ask(EntriesEvent::Recompute));
     assert_eq!(node.read(false), "7");
     node.restart_with(7, "2.0");
     node.pass_ms(2_000);
@@ -234,8 +252,10 @@ fn answer_of_the_leader_stands_although_both_followers_have_another_package() {
     nodes[0].pass_ms(10);
     let (_, plea) =
         (0..60).find_map(|_| (nodes[1].pass_ms(10), nodes[1].stage.take_plea()).1).unwrap();
-    nodes[0].stage.handle_extra(EntriesEvent::Plea(NodeId(2), plea));
-    let sent = nodes[0].stage.handle(&mut vec![EntriesEvent::Tick], 1_000).send;
+    let sent = nodes[0]
+        .stage
+        .handle(&mut vec![EntriesEvent::Plea(NodeId(2), plea), EntriesEvent::Tick], 1_000)
+        .send;
     assert!(
         sent.iter().any(|it| it.to == NodeId(2) && matches!(it.body, Message::InstallSnapshot(_)))
     );
@@ -404,11 +424,7 @@ fn leader_names_new_surroundings_only_after_its_replay() {
 
 #[test]
 fn accepted_copy_replaces_the_others_but_not_a_healthy_one() {
-    let recompute = |node: &mut Node| {
-        let (reply, mut has_waited) = oneshot::channel();
-        node.stage.handle_extra(EntriesEvent::Recompute(reply));
-        has_waited.try_recv().unwrap()
-    };
+    let recompute = |node: &mut Node| node.ask(EntriesEvent::Recompute);
     let mut nodes = cluster(7, "2.0");
     nodes[0].submit(Kind::Apply, "buy");
     run(&mut nodes, 20);
@@ -432,9 +448,7 @@ fn results_that_can_never_be_repeated_are_accepted_once() {
         node.pass_ms(2_000);
         node.restart_with(random, "1.0");
         node.pass_ms(2_000);
-        let (reply, mut has_waited) = oneshot::channel();
-        node.stage.handle_extra(EntriesEvent::RecomputeUnchecked(reply));
-        assert_eq!(has_waited.try_recv(), Ok(random == 7));
+        assert_eq!(node.ask(EntriesEvent::RecomputeUnchecked), random == 7);
         assert_eq!(node.read(false), random.to_string());
     }
 }
@@ -443,7 +457,8 @@ fn results_that_can_never_be_repeated_are_accepted_once() {
 fn leader_writes_nothing_while_its_old_version_waits_at_a_switch() {
     let mut node = Node::alone_with_tax();
     node.restart_with(19, "1.0");
-    node.answers = vec![attached(0, LogId::default(), "shop", &Version(1).added_to("1")).into()];
+    node.answers =
+        vec![attached_with(0, LogId::default(), "shop", |can| can.program = Some(Version(1)))];
     node.pass_ms(2_000);
     let end = node.end();
     for (version, from) in [(1, Some(Index(1))), (2, None)] {
@@ -496,16 +511,14 @@ fn copy_in_other_surroundings_keeps_no_result_of_a_new_version_before_its_first_
     let switch = |version| Command::switch_body(Version(version), Some(Index(1)));
     nodes[0].submit(Kind::Switch, switch(1));
     run(&mut nodes, 20);
-    nodes[0].tell(MachineEvent::Detached { reason: String::new(), poison: None });
+    nodes[0].tell(detached("", DetachCause::Other));
     nodes[0].submit(Kind::Switch, switch(2));
     run(&mut nodes, 5);
     let at_least = Index(buy(&mut nodes));
     nodes[1].pass_ms(3_000);
-    let stage = &mut nodes[1].stage;
+    let stage = &nodes[1].stage;
     assert_eq!((stage.raft().leader(), stage.commits().applied()), (None, at_least));
-    let (reply, mut table) = oneshot::channel();
-    capture(stage, Capture { at_least, reply });
-    assert_eq!(table.try_recv().unwrap_err(), TryRecvError::Empty);
+    assert_eq!(nodes[1].capture(at_least).unwrap_err(), TryRecvError::Empty);
 }
 
 /// Found by trying it as a new user would: after a crash, a changed library rewrote the fee of a timer.
@@ -543,8 +556,7 @@ fn copies_that_have_replayed_in_other_surroundings_outvote_nobody() {
         let mut nodes = cluster(19, "1.0");
         buy(&mut nodes);
         for &node in replaying {
-            let detached = MachineEvent::Detached { reason: "crashed".to_owned(), poison: None };
-            nodes[node].tell(detached);
+            nodes[node].tell(detached("crashed", DetachCause::Other));
             nodes[node].attach("2.0", 0);
             nodes[node].machine.state = state;
         }

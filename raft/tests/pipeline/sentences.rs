@@ -6,12 +6,13 @@ use raft::consensus::{
     SnapshotMeta, Status,
 };
 use raft::membership::starts::Proof;
-use raft::pipeline::digest_commits::{CommitsStatus, MachineEvent};
+use raft::pipeline::digest_commits::DetachCause;
 use raft::pipeline::digest_entries::Condition;
 use raft::session::Sessions;
 
 use super::commits::{World, command, entry_of, id};
 use super::entries::{append, leader};
+use super::fixture::detached;
 use crate::recorded::sentence;
 use crate::support::node::Node;
 use crate::support::victim::{ME, agree};
@@ -22,8 +23,8 @@ fn assert_status(world: &World, name: &str) {
     assert_eq!(&*world.stage.status().machine, sentence(name));
 }
 
-fn detach(world: &mut World, name: &str, poison: Option<Index>) {
-    world.machine(MachineEvent::Detached { reason: sentence(name).to_owned(), poison });
+fn detach(world: &mut World, name: &str, cause: DetachCause) {
+    world.machine(detached(sentence(name), cause));
 }
 
 #[test]
@@ -34,14 +35,12 @@ fn steps_of_an_attachment_are_said_as_recorded() {
     assert_status(&world, "status/attaching");
     world.start_feed();
     assert_status(&world, "status/attached");
+    assert!(world.stage.status().is_attached());
     world.run(|stage| stage.install(Index(3), Sessions::default().session_table(), Vec::new()));
     assert_status(&world, "status/behind");
     let (membership, membership_index) = (membership(&[1], &[]), Index(1));
     world.run(|stage| stage.restore(SnapshotMeta { last: id(3), membership, membership_index }));
     assert_status(&world, "status/restoring-snapshot");
-
-    let machine = sentence("status/attached").into();
-    assert!(CommitsStatus { machine, ..CommitsStatus::default() }.is_attached());
 }
 
 #[test]
@@ -65,11 +64,12 @@ fn sluggish_command_is_said_as_recorded() {
 fn breaking_entry_is_said_as_recorded_also_after_the_recorded_end_of_the_program() {
     let mut world = World::attached();
     world.feed(&[command(1, 0, 0)]);
-    detach(&mut world, "failure/raised", Some(Index(1)));
+    let blamed_error = Some("KeyError".to_owned());
+    detach(&mut world, "failure/raised", DetachCause::Poison { entry: Index(1), blamed_error });
     assert_status(&world, "status/stuck");
-    detach(&mut world, "status/ended", None);
+    detach(&mut world, "status/ended", DetachCause::Ended);
     assert_eq!(world.stage.status().stall.as_deref(), Some(sentence("status/stuck")));
-    detach(&mut world, "status/absent", None);
+    detach(&mut world, "status/absent", DetachCause::Other);
     assert_eq!(world.stage.status().stall, None, "this reason says more");
 }
 

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 
 use super::commits::{World, command, done, entry, entry_of, id, open, read_at, with_caller};
 use super::entries;
-use super::fixture::{attached, tell};
+use super::fixture::{attached, batch_applied, tell};
 use crate::support::membership;
 
 fn meta(index: u64) -> SnapshotMeta {
@@ -384,11 +384,8 @@ fn only_machine_below_log_base_gets_snapshot() {
     let mut follower = follower();
     entries::settle(&mut follower, vec![received(4)]);
     for applied in [0, 3] {
-        let (_, tasks) = tell(
-            &mut follower,
-            Some(attached(1, id(applied), "kv", &protocol::level::store_version())),
-        );
-        assert_eq!(tasks, [MachineTask::Restore(meta(4))]);
+        let (_, tasks) = tell(&mut follower, Some(attached(1, id(applied), "kv")));
+        assert_eq!(tasks, [MachineTask::Restore(meta(4), None)]);
     }
     entries::attach(&mut follower, id(4));
     assert!(follower.commits().status().is_attached());
@@ -439,7 +436,7 @@ fn wrong_results_are_refused_during_install() {
     world.feed(&log()[..2]);
     install(&mut world, 4, table_at(5));
     let results = vec![CommandResult::Skipped; 3];
-    world.machine(MachineEvent::Applied { results });
+    world.machine(batch_applied(results));
     assert!(world.stage.status().machine.contains("3 results for a batch of 2"));
     world.attach(0);
     restore(&mut world, 4);

@@ -1,17 +1,19 @@
 //! No version of a program gets an entry of another version.
 
-use protocol::level::{KNOWN, SOUND_TABLES};
+use protocol::level::SOUND_TABLES;
 use protocol::machine::versions::{Offer, Report, Version};
 use raft::command::{Command, Kind};
 use raft::consensus::{Entry, Index, LogId, MachineState, NodeId, Restored, Term};
-use raft::pipeline::digest_commits::{MachineEvent, Passed};
+use raft::pipeline::digest_commits::{DetachCause, MachineEvent, Passed};
 use raft::pipeline::digest_entries::EntriesEvent;
 use raft::pipeline::machine_link::versions::{OwnFiles, Trial};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
 use super::commits::{World, command, entry_of, id};
-use super::fixture::{Node, attached, commits, old_log, payload, run, three};
+use super::fixture::{
+    Node, attached_with, commits, detached, old_log, payload, poison, run, three,
+};
 use super::levels::{NEXT, cluster};
 use super::tables::Tables;
 use crate::recorded::sentence;
@@ -21,12 +23,25 @@ fn switch(index: u64, version: u64, from: Option<u64>) -> Entry {
     entry_of(index, Kind::Switch, (0, 0), body)
 }
 
+/// A version of a program of the first level, whose copies all run each command.
+fn program(attachment: u64, applied: u64, version: u64, has_tables: bool) -> MachineEvent {
+    attached_with(attachment, id(applied), "program", |can| {
+        (can.level, can.program, can.has_tables) = (Some(1), Some(Version(version)), has_tables);
+    })
+}
+
+/// A version of a program with tables of this build.
+fn tables(applied: LogId, version: Version) -> MachineEvent {
+    attached_with(0, applied, "program", |can| {
+        (can.program, can.has_tables) = (Some(version), true);
+    })
+}
+
 /// Connects a version that has applied `applied`. Returns whether it gets entries.
 fn connect(world: &mut World, version: u64, applied: u64) -> bool {
     world.attachment += 1;
     world.unanswered.clear();
-    let version = Version(version).added_to("1");
-    world.machine(attached(world.attachment, id(applied), "program", &version));
+    world.machine(program(world.attachment, applied, version, false));
     accept(world)
 }
 
@@ -125,16 +140,11 @@ fn durable_copy_that_applied_a_corrected_entry_right_after_its_snapshot_is_disca
 fn skipped_entry_at_which_migrations_fail_still_breaks_the_program() {
     let skip = entry_of(3, Kind::Quarantine, (0, 0), Command::quarantine_body(Index(2)));
     let (log, mut world) = ([switch(1, 1, Some(1)), command(2, 0, 0), skip], World::new());
-    let fails = || MachineEvent::Detached { reason: "it fails".to_owned(), poison: Some(Index(2)) };
+    let fails = || detached("it fails", poison(Index(2)));
     // The first report is from before the quarantine.
     for expected in [None, Some(Index(2))] {
         world.attachment += 1;
-        world.machine(attached(
-            world.attachment,
-            id(0),
-            "program",
-            &Version(1).added_to("1+tables"),
-        ));
+        world.machine(program(world.attachment, 0, 1, true));
         assert!(accept(&mut world));
         feed(&mut world, &log, 3);
         world.machine(fails());
@@ -146,8 +156,7 @@ impl Node<Tables> {
     /// Starts the program of this version. Returns the version that the node then needs.
     fn start(&mut self, version: u64) -> Option<u64> {
         self.machine.version = version;
-        let name = Version(version).added_to(&format!("1+level.{KNOWN}+tables"));
-        self.tell(attached(0, self.machine.applied, "program", &name));
+        self.tell(tables(self.machine.applied, Version(version)));
         self.pass_ms(2_000);
         self.stage.commits().status().versions.needed.map(|it| it.0)
     }
@@ -194,10 +203,12 @@ fn program_that_may_have_obeyed_a_switch_waits_until_a_restarted_raft_has_read_i
         (&log[..], 3, 2, false),
     ] {
         let mut world = World::new();
-        world.run(|stage| stage.inherit(tail, tail.last().map_or(Index(4), |it| it.id.index)));
+        world.run(|stage| {
+            stage.inherit(NodeId(1), tail, tail.last().map_or(Index(4), |it| it.id.index));
+        });
         world.run(|stage| stage.note_snapshot(Index(1)));
         world.feed(&log[..3]);
-        world.machine(attached(0, id(applied), "program", &Version(1).added_to("1")));
+        world.machine(program(0, applied, 1, false));
         assert_eq!(world.stage.awaits_switch(Index(applied), Index(last)), waits);
         world.feed(&log[3..]);
         assert!(!world.stage.awaits_switch(Index(applied), Index(4)));
@@ -226,9 +237,9 @@ fn voter_that_lacks_the_broken_version_does_not_hold_up_the_corrected_one() {
 
         nodes[0].submit(Kind::Apply, "breaks it");
         for (place, node) in nodes.iter_mut().enumerate() {
-            let poison = (place != lacking).then_some(node.machine.applied.index.next());
-            let failed = MachineEvent::Detached { reason: "it ended".to_owned(), poison };
-            node.tell(failed);
+            let entry = node.machine.applied.index.next();
+            let cause = if place == lacking { DetachCause::Other } else { poison(entry) };
+            node.tell(detached("it ended", cause));
         }
         run(&mut nodes, 20);
         if restarts {
@@ -252,8 +263,7 @@ fn follower_whose_program_starts_slowly_is_not_left_behind_by_the_first_version(
     let node = |id: NodeId| {
         let mut node = Node::new(id, Restored::default(), commits(), Tables::default());
         if id != NodeId(3) {
-            let running = version.added_to(&format!("1+level.{KNOWN}+tables"));
-            node.tell(attached(0, LogId::default(), "program", &running));
+            node.tell(tables(LogId::default(), version));
         }
         node
     };
@@ -285,10 +295,10 @@ fn entry_is_not_taken_from_a_corrected_version_before_that_has_failed() {
         }
         for node in &mut nodes {
             if let Some(failed) = failed {
-                let running = Version(failed).added_to(&format!("9.0.0+level.{NEXT}"));
-                let (reason, poison) = ("it ended".to_owned(), Some(entry));
-                node.tell(attached(0, node.machine.applied, "kv", &running));
-                node.tell(MachineEvent::Detached { reason, poison });
+                node.tell(attached_with(0, node.machine.applied, "kv", |can| {
+                    (can.level, can.program) = (Some(NEXT), Some(Version(failed)));
+                }));
+                node.tell(detached("it ended", poison(entry)));
             }
             let report = Report { offer: Some(offer), ..Report::default() };
             let trial = Some(Trial { offer, replaces, outcome: Ok(()) });
@@ -320,16 +330,18 @@ fn switch_is_no_failure_until_it_takes_long() {
 #[test]
 fn next_version_that_cannot_run_is_a_failure_at_once() {
     let broken = [MachineState::Broken { given: Index(2) }];
-    for (reason, expected) in
-        [("status/starting", &[][..]), ("status/switching", &[]), ("failure/no-copy", &broken)]
-    {
+    for (reason, cause, expected) in [
+        ("status/starting", DetachCause::Starting, &[][..]),
+        ("status/switching", DetachCause::Switching, &[]),
+        ("failure/no-copy", DetachCause::Other, &broken),
+    ] {
         let reason = sentence(reason);
         let mut world = World::new();
         connect(&mut world, 1, 0);
         world.apply(&[switch(1, 1, Some(1)), switch(2, 2, None), command(3, 0, 0)]);
         world.tick(1);
         world.states.clear();
-        world.machine(MachineEvent::Detached { reason: reason.to_owned(), poison: None });
+        world.machine(detached(reason, cause));
         (2..200).for_each(|now| world.tick(now));
         assert_eq!(world.states, expected, "{reason}");
     }
@@ -344,4 +356,5 @@ fn switch_is_said_as_recorded() {
     assert_eq!(&*world.stage.status().machine, sentence("status/switching"), "while it drains");
     assert!(!accept(&mut world));
     assert_eq!(&*world.stage.status().machine, sentence("status/switching"), "once it is refused");
+    assert_eq!(world.switches, [Version(2)]);
 }

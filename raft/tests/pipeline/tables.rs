@@ -5,14 +5,14 @@ use protocol::client::Outcome;
 use protocol::level::{KNOWN, Level};
 use protocol::machine::CommandResult;
 use protocol::machine::entries::EntryBatch;
-use protocol::tables::execution::{Answer, Batch, Cause, Order, Ran, Repeated, Run, Setback};
+use protocol::tables::execution::{Cause, Ran, Repeated, Repetition, Run, RunRequest, Setback};
 use raft::command::Kind;
 use raft::consensus::{Index, LogId, NodeId, Restored, Term};
 use raft::pipeline::SubmitOutcome;
 use raft::pipeline::digest_commits::{MachineEvent, MachineTask};
 use tokio::sync::oneshot::Receiver;
 
-use super::fixture::{self, Machine, attached, commits, run, three};
+use super::fixture::{self, Machine, attached_with, batch_applied, commits, run, three};
 
 type Node = fixture::Node<Tables>;
 
@@ -26,7 +26,7 @@ pub(crate) struct Tables {
     pub(crate) got: Vec<(u64, u64)>,
     /// The commands for which the program was called.
     pub(crate) runs: Vec<Bytes>,
-    /// The level that each order to run has named.
+    /// The level that each request to run has named.
     pub(crate) levels: Vec<Level>,
     /// The writes that were committed.
     rows: Vec<Bytes>,
@@ -42,12 +42,11 @@ impl Tables {
         self.applied = last;
     }
 
-    fn run(&mut self, batch: Batch) -> Ran {
+    fn run(&mut self, batch: &RunRequest) -> Ran {
         assert_eq!(batch.first_index, self.applied.index.0 + 1);
         let mut ran = Ran { last_index: self.applied.index.0, ..Ran::default() };
-        let blob = EntryBatch::from_bytes(batch.entries);
-        self.levels.push(blob.level());
-        let entries = blob.decode().unwrap();
+        self.levels.push(batch.entries.level());
+        let entries = batch.entries.decode().unwrap();
         for (index, entry) in (batch.first_index..).zip(entries) {
             if batch.given_up.iter().any(|it| it.entry == index) {
                 ran.runs.push(Run::new(
@@ -71,31 +70,17 @@ impl Tables {
         }
         ran
     }
-}
 
-impl Machine for Tables {
-    fn execute(&mut self, task: MachineTask) -> Option<MachineEvent> {
-        assert!(self.differs || !matches!(task, MachineTask::Discard(_)), "{task:?}");
-        if let MachineTask::Checksum(index) = task {
-            return Some(MachineEvent::Checksum { index, checksum: Ok(self.rows.len() as u64) });
-        }
-        let MachineTask::Apply { entries, .. } = task else { return None };
+    fn apply(&mut self, entries: &EntryBatch) -> Vec<CommandResult> {
         let entries = entries.decode().unwrap();
         for entry in &entries {
             self.runs.extend(Some(entry.command.clone()).filter(|it| !it.is_empty()));
             self.apply_up_to(LogId::new(Term(entry.header.term), self.applied.index.next()));
         }
-        Some(MachineEvent::Applied { results: vec![CommandResult::Skipped; entries.len()] })
+        vec![CommandResult::Skipped; entries.len()]
     }
 
-    fn obey(&mut self, order: Order) -> Option<Answer> {
-        let Order::Repeat(repetition) = order else {
-            return if let Order::Run(batch) = order {
-                Some(Answer::Ran(self.run(batch)))
-            } else {
-                None
-            };
-        };
+    fn repeat(&mut self, repetition: Repetition) -> Repeated {
         assert_eq!(repetition.first_index, self.applied.index.0 + 1);
         let differs_at = repetition.writes.first().filter(|_| self.differs).map(|it| it.index);
         if differs_at.is_none() {
@@ -104,12 +89,36 @@ impl Machine for Tables {
             );
             self.apply_up_to(LogId::new(Term(repetition.last_term), Index(repetition.last_index)));
         }
-        Some(Answer::Repeated(Repeated { differs_at, patience_s: 60, ..Repeated::default() }))
+        Repeated { differs_at, patience_s: 60, ..Repeated::default() }
+    }
+}
+
+impl Machine for Tables {
+    fn execute(&mut self, task: MachineTask) -> Option<MachineEvent> {
+        assert!(self.differs || !matches!(task, MachineTask::Discard(_)), "{task:?}");
+        match task {
+            MachineTask::Apply { entries, .. } => Some(batch_applied(self.apply(&entries))),
+            MachineTask::Run(request) => Some(MachineEvent::Ran(self.run(&request))),
+            MachineTask::Repeat(repetition) => {
+                Some(MachineEvent::Repeated(self.repeat(repetition)))
+            }
+            MachineTask::Checksum(index) => {
+                Some(MachineEvent::Checksum { index, checksum: Ok(self.rows.len() as u64) })
+            }
+            MachineTask::GoBack(_)
+            | MachineTask::Read { .. }
+            | MachineTask::Review(_)
+            | MachineTask::Restore(..)
+            | MachineTask::KeepTables
+            | MachineTask::Switch(_)
+            | MachineTask::Refuse(_)
+            | MachineTask::Discard(_) => None,
+        }
     }
 }
 
 pub(crate) fn tables_attached(applied: LogId) -> MachineEvent {
-    attached(0, applied, "program", &format!("1+level.{KNOWN}+tables"))
+    attached_with(0, applied, "program", |can| can.has_tables = true)
 }
 
 fn cluster() -> [Node; 3] {

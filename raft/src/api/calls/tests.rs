@@ -393,13 +393,14 @@ async fn read_of_a_known_age_without_a_leader_fails_as_recorded() {
         RecentQuery { query: Bytes::new(), max_stale_ms: 0, forward: true, for_kv: false };
     let answer = follower.server.answer_recent(Instant::now() + TIMEOUT, request).await;
     let reason = sentence("refusal/no-leader").to_owned();
-    assert_eq!(answer.unwrap_err(), QueryError::Unavailable { reason });
+    assert_eq!(answer.unwrap_err(), QueryError::NoLeader { reason });
 }
 
 #[test]
 fn store_recognises_the_recorded_refusal_for_a_quota() {
     let reason = || sentence("refusal/no-room").to_owned();
-    let error = StoreError::from(SubmitError::Refused { reason: reason() });
+    let sent = postcard::to_vec(&SubmitError::Refused { reason: reason() }).unwrap();
+    let error = StoreError::from(postcard::from_bytes::<SubmitError>(&sent).unwrap());
     assert_eq!(error, StoreError::OverQuota(reason()));
 }
 

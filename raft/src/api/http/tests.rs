@@ -34,7 +34,7 @@ use crate::api::client_access::{ClientAccess, ClientAuth};
 use crate::api::handles::Handles;
 use crate::command::Kind;
 use crate::consensus::{Entry, Index, LogId, Membership, NodeId, Status, Term};
-use crate::observe::counters::Metrics;
+use crate::observe::reports::Reports;
 use crate::peer::gossip_link::GossipView;
 use crate::peer::peers::{Route, Routes};
 use crate::pipeline::digest_entries::{Condition, EntriesEvent, Submission};
@@ -78,7 +78,7 @@ fn forgotten() -> Script {
 
 /// A running HTTP port, and the requests that reached the stage.
 struct Served {
-    metrics: Arc<Metrics>,
+    reports: Arc<Reports>,
     address: SocketAddr,
     stop: watch::Sender<bool>,
     connections: Connections,
@@ -122,14 +122,14 @@ async fn serve_as(
         access,
         ..shared
     };
-    let (metrics, keys) = (Arc::clone(&shared.metrics), shared.node.keys());
+    let (reports, keys) = (Arc::clone(&shared.reports), shared.node.keys());
     let listener = Listener::tcp("127.0.0.1:0").await.unwrap();
     let address = listener.local_address().unwrap();
     let (stop, stopping) = watch::channel(false);
     let connections = connections(stopping);
     let handles = Arc::new(shared);
     let server = tokio::spawn(run(listener, handles, MAX_CONNECTIONS, connections.clone()));
-    Served { metrics, address, stop, connections, server, commands, queries, keys, _dir: dir }
+    Served { reports, address, stop, connections, server, commands, queries, keys, _dir: dir }
 }
 
 /// The leader's address is known, but nothing can be forwarded to it.
@@ -163,7 +163,15 @@ impl Stage {
             } else if let EntriesEvent::Condition(reply) = event {
                 drop(reply.send(self.script.condition.clone()));
             } else {
-                panic!("unexpected: {event:?}");
+                // The handlers do without these answers.
+                let is_optional = matches!(
+                    event,
+                    EntriesEvent::Lineage(_)
+                        | EntriesEvent::Brakes(_)
+                        | EntriesEvent::Access(_)
+                        | EntriesEvent::ClockStep(_)
+                );
+                assert!(is_optional, "unexpected: {event:?}");
             }
         }
     }

@@ -231,6 +231,8 @@ fn reply(id: u64, response: Response) -> Reply {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use bytes::Bytes;
     use protocol::client::Outcome;
     use tokio::net::UnixStream;

@@ -235,8 +235,8 @@ async fn reads_forwarded_by_a_peer_have_a_limited_backlog() {
 #[tokio::test]
 async fn forwarded_request_ends_although_its_peer_never_asks_again() {
     let (_dir, shared, mut events) = Handles::for_tests();
-    let (metrics, peer) =
-        (Arc::clone(&shared.metrics), PeerServer::new(Arc::new(shared), NodeId(PEER)));
+    let (reports, peer) =
+        (Arc::clone(&shared.reports), PeerServer::new(Arc::new(shared), NodeId(PEER)));
     let first = peer.clone().forward(tarpc::context::current(), vec![slow(), quick()]).await;
     assert!(first.rest.is_some() && reports.requests_waiting.outstanding() == 1);
     drop(submission(&mut events));

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use protocol::client::Outcome;
 use protocol::level::FLOOR;
-use protocol::machine::{CommandResult, PROGRAM_TYPE};
-use protocol::tables::execution::{Answer, Order, Ran, Repeated, Run};
+use protocol::machine::{Applied, Capabilities, CommandResult, Info, PROGRAM_TYPE};
+use protocol::tables::execution::{Ran, Repeated, Run};
 use tokio::sync::oneshot;
 
-use super::{DigestCommits, LinkCall, LinkEvent, MachineEvent, MachineTask, Read};
+use super::{DigestCommits, MachineEvent, MachineTask, Read};
 use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{Entry, Index, LogId, Payload, ReadId, Term};
 use crate::pipeline::backlog::Backlog;
@@ -18,14 +18,28 @@ fn attached(stage: DigestCommits) -> DigestCommits {
 }
 
 fn attached_at(mut stage: DigestCommits, applied: LogId) -> DigestCommits {
-    let (name, version) = (PROGRAM_TYPE.to_owned(), format!("1+level.{FLOOR}+tables"));
-    stage.on_link_event(MachineEvent::Attached { attachment: 1, applied, name, version }.into());
+    let info = Info {
+        name: PROGRAM_TYPE.to_owned(),
+        applied_term: applied.term.0,
+        applied_index: applied.index.0,
+        can: Capabilities {
+            level: Some(FLOOR),
+            has_tables: true,
+            ..Capabilities::of_type(PROGRAM_TYPE)
+        },
+        ..Info::default()
+    };
+    stage.on_link_events([MachineEvent::Attached { attachment: 1, info: Box::new(info) }]);
     stage.begin_feeding(applied);
     stage
 }
 
 fn command(kind: Kind, body: Bytes) -> Bytes {
     Command { kind, time_ms: 1, session: 0, sequence: 0, acked_below: 0, body }.encode()
+}
+
+fn next_task(stage: &mut DigestCommits) -> Option<MachineTask> {
+    stage.next_link_call().map(|call| call.task)
 }
 
 /// Commits an entry, and plays the tables. Returns how many queries they have got.
@@ -35,21 +49,20 @@ fn commit(stage: &mut DigestCommits, payload: Bytes) -> usize {
     let mut queries = 0;
     loop {
         stage.flush();
-        let event = match stage.calls.pop_front() {
+        let event = match next_task(stage) {
             None => return queries,
-            Some(LinkCall::Order(_, Order::Repeat(_))) => {
-                LinkEvent::Answer(Answer::Repeated(Repeated::default()))
+            Some(MachineTask::Repeat(_)) => MachineEvent::Repeated(Repeated::default()),
+            Some(MachineTask::Apply { .. }) => {
+                let results = vec![CommandResult::Skipped];
+                MachineEvent::Applied(Applied { results, ..Applied::default() })
             }
-            Some(LinkCall::Task(call)) if matches!(call.task, MachineTask::Apply { .. }) => {
-                MachineEvent::Applied { results: vec![CommandResult::Skipped] }.into()
-            }
-            Some(LinkCall::Task(call)) if matches!(call.task, MachineTask::Query { .. }) => {
+            Some(MachineTask::Read { .. }) => {
                 queries += 1;
                 continue;
             }
             Some(other) => panic!("{other:?}"),
         };
-        stage.on_link_event(event);
+        stage.on_link_events([event]);
     }
 }
 
@@ -116,7 +129,7 @@ fn idle() -> DigestCommits {
     stage
 }
 
-/// The stage leads in this term, and its log ends with these uncommitted entries. Returns whether it orders a run.
+/// The stage leads in this term, and its log ends with these uncommitted entries. Returns whether it asks for a run.
 fn runs_early(stage: &mut DigestCommits, term: u64, uncommitted: &[Bytes]) -> bool {
     let entry = |(index, payload): (u64, &Bytes)| Entry {
         id: LogId::new(Term(term), Index(index)),
@@ -124,7 +137,7 @@ fn runs_early(stage: &mut DigestCommits, term: u64, uncommitted: &[Bytes]) -> bo
     };
     let last = Index(7 + uncommitted.len() as u64);
     stage.begin_run((Some(Term(term)), last), 1, |_| (8..).zip(uncommitted).map(entry).collect());
-    matches!(stage.calls.pop_front(), Some(LinkCall::Order(_, Order::Run(_))))
+    matches!(next_task(stage), Some(MachineTask::Run(_)))
 }
 
 #[test]
@@ -151,7 +164,7 @@ fn early_run_gets_its_result_entry_at_once_but_only_in_the_term_of_its_command()
         assert!(!runs_early(&mut stage, term, &[command(Kind::Apply, "d".into())]));
         let runs = vec![Run::new(8, CommandResult::Done("r".into()), Bytes::new())];
         let ran = Ran { last_index: 8, runs, setback: None, deeds: None };
-        stage.on_link_event(LinkEvent::Answer(Answer::Ran(ran)));
+        stage.on_link_events([MachineEvent::Ran(ran)]);
         assert_eq!(stage.execution.next_payload().is_some(), is_appended, "term {term}");
     }
 }

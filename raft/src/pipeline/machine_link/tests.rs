@@ -2,7 +2,9 @@ use std::io::Cursor;
 use std::sync::Mutex;
 
 use bytes::Bytes;
+use protocol::machine::CommandResult;
 use protocol::machine::entries::{EntryBatch, EntryBatchBuilder, EntryHeader, EntryKind};
+use protocol::machine::failure::RESTARTS;
 use protocol::machine::snapshot::SnapshotReader;
 use protocol::machine::versions::{Offer, Report, Version};
 use protocol::wire::Listener;
@@ -10,17 +12,18 @@ use state_machine::Program;
 use state_machine::kv::{Kv, MemoryEngine};
 use state_machine::machine;
 use state_machine::machine::attachment::MemoryAttachment;
+use state_machine::machine::hosted::Hosted;
 use state_machine::programs::subprocess::CommandLine;
 use state_machine::register::Register;
 use state_machine::server::host::Host;
 use state_machine::server::rpc;
 use state_machine::server::worker::{self, MachineHandle, SyncPolicy};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 
 use super::versions::{OwnFiles, VersionLink};
 use super::*;
-use crate::consensus::{Membership, SnapshotMeta};
-use crate::pipeline::digest_commits::{CommitsStatus, MachineCall};
+use crate::consensus::{LogId, Membership, SnapshotMeta, Term};
+use crate::pipeline::digest_commits::CommitsStatus;
 use crate::recorded::sentence;
 
 /// Timeout of each step.
@@ -79,9 +82,9 @@ impl SnapshotSource for Memory {
 
 /// A link to a state machine that is empty at each start.
 struct World {
-    listener: Listener,
-    told: mpsc::Receiver<LinkEvent>,
-    calls: mpsc::Sender<LinkCall>,
+    listener: Arc<Listener>,
+    told: mpsc::Receiver<MachineEvent>,
+    calls: mpsc::Sender<MachineCall>,
     opened: mpsc::Receiver<LogId>,
     /// The state machine of the last connection.
     machine: Option<MachineHandle<Register>>,
@@ -93,7 +96,7 @@ impl World {
     async fn new(applied: LogId, disk: Disk) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("machine.sock");
-        let listener = Listener::unix(&socket).await.unwrap();
+        let listener = Arc::new(Listener::unix(&socket).await.unwrap());
         let (events, told) = mpsc::channel(8);
         let (calls, queue) = mpsc::channel(8);
         let (opening, opened) = mpsc::channel(8);
@@ -104,21 +107,33 @@ impl World {
         Self { listener, told, calls, opened, machine: None, _dir: dir }
     }
 
-    /// Serves one connection to an empty machine, and waits until it is attached.
+    /// Serves one attachment to an empty register, and waits until it is attached.
     async fn serve_once(&mut self, expected: u64) -> JoinHandle<()> {
-        let host = Host::new(Register::new(), Box::new(MemoryAttachment::default())).unwrap();
-        let policy = SyncPolicy { interval: Duration::from_secs(1), entries: 1 };
-        let (machine, _ended) = worker::spawn(host, policy).unwrap();
-        let io = timeout(TIMEOUT, self.listener.accept()).await.unwrap().unwrap();
+        let machine = spawn_machine(Register::new());
         self.machine = Some(machine.clone());
-        let service = rpc::Connection::new(machine);
-        let serving = tokio::spawn(async move { drop(contract::serve(io, true, service).await) });
+        self.attach(machine, expected).await.0
+    }
+
+    /// Serves both connections of one attachment. They end with the returned task.
+    async fn attach<M: Hosted>(
+        &mut self,
+        machine: MachineHandle<M>,
+        expected: u64,
+    ) -> (JoinHandle<()>, Info) {
+        let listener = Arc::clone(&self.listener);
+        let serving = tokio::spawn(async move {
+            // `raft` opens the second connection only after its `attach` on the first.
+            let mut connections = JoinSet::new();
+            for _ in 0..2 {
+                let io = listener.accept().await.unwrap();
+                connections.spawn(contract::serve(io, true, rpc::Connection::new(machine.clone())));
+            }
+            connections.join_all().await;
+        });
         let attached = self.next().await;
-        assert!(
-            matches!(attached, MachineEvent::Attached { attachment, .. } if attachment == expected),
-            "{attached:?}"
-        );
-        serving
+        let MachineEvent::Attached { attachment, info } = attached else { panic!("{attached:?}") };
+        assert_eq!(attachment, expected);
+        (serving, *info)
     }
 
     /// Returns the next event that is not a ping.
@@ -126,7 +141,7 @@ impl World {
         loop {
             let event = self.hear().await;
             let is_slow =
-                matches!(&event, MachineEvent::Detached { reason, .. } if reason == STARTING);
+                matches!(&event, MachineEvent::Detached { cause: DetachCause::Starting, .. });
             if !matches!(event, MachineEvent::Alive) && !is_slow {
                 return event;
             }
@@ -134,35 +149,28 @@ impl World {
     }
 
     async fn hear(&mut self) -> MachineEvent {
-        let event = timeout(TIMEOUT, self.told.recv()).await;
-        let Ok(Some(LinkEvent::Machine(event, _))) = event else { panic!("{event:?}") };
-        event
+        timeout(TIMEOUT, self.told.recv()).await.unwrap().unwrap()
     }
 
     async fn call(&self, attachment: u64, task: MachineTask) {
-        self.calls.send(MachineCall { attachment, task }.into()).await.unwrap();
+        self.calls.send(MachineCall { attachment, task }).await.unwrap();
     }
 
     async fn restore(&self, attachment: u64) {
         let (membership, membership_index) = (Membership::default(), Index(1));
         let meta = SnapshotMeta { last: LAST, membership, membership_index };
-        self.call(attachment, MachineTask::Restore(meta)).await;
+        self.call(attachment, MachineTask::Restore(meta, None)).await;
     }
 
     async fn value(&mut self) -> Bytes {
-        let task = MachineTask::Query {
-            query: 5,
-            read_index: Index(0),
-            bytes: Bytes::new(),
-            time_ms: None,
-        };
-        self.call(1, task).await;
+        self.call(1, read()).await;
         let answered = self.next().await;
-        let MachineEvent::Answered { query: 5, result: CommandResult::Done(value) } = answered
-        else {
-            panic!("{answered:?}")
-        };
-        value
+        if let MachineEvent::Answered { call: 5, results } = &answered
+            && let [CommandResult::Done(value)] = &results[..]
+        {
+            return value.clone();
+        }
+        panic!("{answered:?}")
     }
 
     async fn detached(&mut self) -> String {
@@ -174,6 +182,17 @@ impl World {
 
 /// Last entry of the requested snapshot.
 const LAST: LogId = LogId { term: Term(4), index: Index(7) };
+
+fn spawn_machine<M: Hosted>(machine: M) -> MachineHandle<M> {
+    let host = Host::new(machine, Box::new(MemoryAttachment::default())).unwrap();
+    let policy = SyncPolicy { interval: Duration::from_secs(1), entries: 1 };
+    worker::spawn(host, policy).unwrap().0
+}
+
+fn read() -> MachineTask {
+    let (read_index, queries) = (Index(0), vec![Bytes::new()]);
+    MachineTask::Read { call: 5, read_index, queries, time_ms: None, is_watched: false }
+}
 
 fn batch(command: &[u8]) -> EntryBatch {
     let mut blob = EntryBatchBuilder::default();
@@ -202,14 +221,12 @@ async fn process_answers_pings_while_its_machine_is_busy() {
         Ok(())
     };
     world.machine.as_ref().unwrap().send(0, busy).unwrap();
-    let task =
-        MachineTask::Query { query: 5, read_index: Index(0), bytes: Bytes::new(), time_ms: None };
-    world.call(1, task).await;
+    world.call(1, read()).await;
     for _ in 0..2 {
         assert!(matches!(world.hear().await, MachineEvent::Alive));
     }
     drop(gate);
-    assert!(matches!(world.next().await, MachineEvent::Answered { query: 5, .. }));
+    assert!(matches!(world.next().await, MachineEvent::Answered { call: 5, .. }));
 }
 
 #[tokio::test]
@@ -224,82 +241,43 @@ async fn restored_machine_applies_the_following_entries() {
     let next = MachineTask::Apply { first: Index(8), entries: batch(b"next") };
     world.call(1, next).await;
     let applied = world.next().await;
-    let MachineEvent::Applied { results } = applied else { panic!("{applied:?}") };
-    assert_eq!(results, [CommandResult::Done(Bytes::from_static(VALUE))]);
+    let MachineEvent::Applied(applied) = applied else { panic!("{applied:?}") };
+    assert_eq!(applied.results, [CommandResult::Done(Bytes::from_static(VALUE))]);
 }
 
 #[tokio::test]
-async fn only_a_machine_that_announces_the_call_tells_its_agenda_with_a_batch() {
-    let dir = tempfile::tempdir().unwrap();
-    let socket = dir.path().join("machine.sock");
-    let listener = Listener::unix(&socket).await.unwrap();
-    let store = Kv::new(MemoryEngine::new());
-    let host = Host::new(store, Box::new(MemoryAttachment::default())).unwrap();
-    let policy = SyncPolicy { interval: Duration::from_secs(1), entries: 1 };
-    let (machine, _ended) = worker::spawn(host, policy).unwrap();
-    tokio::spawn(async move {
-        let io = listener.accept().await.unwrap();
-        drop(contract::serve(io, true, rpc::Connection::new(machine)).await);
-    });
-    let connection = contract::connect(&Endpoint::Unix(socket), 1, 2, 3, TIMEOUT).await.unwrap();
-    let client = connection.client.clone();
-    let attach = Attach { contract: CONTRACT_VERSION, cluster: 1, node: 2, boot: 3 };
-    let new = client.attach(deadline(TIMEOUT), attach).await.unwrap().unwrap();
-    let released = contract::Info { version: "0.1.0+level.3+agenda".to_owned(), ..new.clone() };
-
-    let send = async |info, first_index| {
-        let known = watch::Sender::new(KnownMachine::new(info, &client, 3));
-        known
-            .borrow()
-            .is_agenda_wanted
-            .store(first_index != 3, std::sync::atomic::Ordering::Relaxed);
-        let request = Apply { boot: 3, first_index, entries: batch(b"no command of the store") };
-        let answer =
-            apply(client.clone(), request, TIMEOUT, known.clone()).await.map(|it| match it {
-                LinkEvent::Machine(event, _) => event,
-                other @ (LinkEvent::Answer(_) | LinkEvent::AttemptEnded) => panic!("{other:?}"),
-            });
-        (format!("{answer:?}"), known.borrow().agenda.as_ref().map(|(index, _)| *index))
+async fn answer_to_a_batch_has_the_agenda_and_a_gap_ends_the_attachment() {
+    let mut world = World::new(LAST, Disk::Gone).await;
+    let _serving = world.attach(spawn_machine(Kv::new(MemoryEngine::new())), 1).await;
+    let apply = |first| MachineTask::Apply {
+        first: Index(first),
+        entries: batch(b"no command of the store"),
     };
-    let (old_way, call) = (send(&released, 1).await, send(&new, 2).await);
-    assert!(call.0.starts_with("Ok(Applied { results: [Refused("), "{call:?}");
-    assert_eq!((old_way.0, old_way.1, call.1), (call.0, None, Some(Index(2))));
-    assert_eq!(send(&new, 3).await.1, None, "a follower needs no agenda");
-    let gap = send(&new, 9).await;
-    assert!(gap.0.contains("did not apply entry 9"), "{gap:?}");
-    assert_eq!(gap, send(&released, 9).await);
+
+    world.call(1, apply(1)).await;
+    let applied = world.next().await;
+    let MachineEvent::Applied(applied) = applied else { panic!("{applied:?}") };
+    assert!(matches!(applied.results[..], [CommandResult::Refused(_)]), "{applied:?}");
+    assert_eq!(applied.agenda.map(|(index, _)| index), Some(1));
+
+    world.call(1, apply(9)).await;
+    let gap = world.detached().await;
+    assert!(gap.contains("did not apply entry 9"), "{gap}");
 }
 
 #[tokio::test]
-async fn only_a_machine_that_announces_the_call_tells_what_its_program_said_in_hello() {
+async fn attached_program_is_described_as_in_its_hello() {
     let dir = tempfile::tempdir().unwrap();
-    let socket = dir.path().join("machine.sock");
-    let listener = Listener::unix(&socket).await.unwrap();
     let script = r#"n=0; while read -r _; do n=$((n + 1)); echo "{\"id\":$n,$0}"; done"#;
     let hello = r#""applied":{"index":0,"term":0},"surroundings":{"tax":"1 ab","no text":7}"#;
     let command = ["sh", "-c", script, hello].map(Into::into).into();
     let launcher = CommandLine { command, lock: dir.path().join("lock") };
     let program = Program::new(launcher, dir.path(), TIMEOUT).unwrap();
-    let host = Host::new(program, Box::new(MemoryAttachment::default())).unwrap();
-    let policy = SyncPolicy { interval: Duration::from_secs(1), entries: 1 };
-    let (machine, _ended) = worker::spawn(host, policy).unwrap();
-    tokio::spawn(async move {
-        let io = listener.accept().await.unwrap();
-        drop(contract::serve(io, true, rpc::Connection::new(machine)).await);
-    });
-    let connection = contract::connect(&Endpoint::Unix(socket), 1, 2, 3, TIMEOUT).await.unwrap();
-    let attach = Attach { contract: CONTRACT_VERSION, cluster: 1, node: 2, boot: 3 };
-    let new = connection.client.attach(deadline(TIMEOUT), attach).await.unwrap().unwrap();
 
-    let known = describe(&connection.client, &new, 3).await.unwrap();
-    assert_eq!(known.surroundings.parts().collect::<Vec<_>>(), [("tax", "1 ab")]);
-    assert!(known.is_durable, "also before its first entry");
-    for durable_index in [0, 5] {
-        let version = "0.1.3+call.apply".to_owned();
-        let released = contract::Info { version, durable_index, ..new.clone() };
-        let known = describe(&connection.client, &released, 3).await.unwrap();
-        assert_eq!((known.surroundings.checksum(), known.is_durable), (0, durable_index > 0));
-    }
+    let mut world = World::new(LAST, Disk::Gone).await;
+    let (_serving, info) = world.attach(spawn_machine(program.hosted(false)), 1).await;
+    assert_eq!(info.program.surroundings.parts().collect::<Vec<_>>(), [("tax", "1 ab")]);
+    assert!(info.is_durable, "also before its first entry");
 }
 
 #[tokio::test]
@@ -360,9 +338,7 @@ async fn unreachable_machine_is_reported_with_its_socket() {
     let World { listener, mut told, calls: _calls, .. } = World::new(LAST, Disk::Gone).await;
     drop(listener);
     let event = timeout(TIMEOUT, told.recv()).await.unwrap();
-    let Some(LinkEvent::Machine(MachineEvent::Detached { reason, .. }, _)) = event else {
-        panic!("{event:?}")
-    };
+    let Some(MachineEvent::Detached { reason, .. }) = event else { panic!("{event:?}") };
     assert!(reason.starts_with("cannot connect to unix:"), "{reason}");
 }
 
@@ -378,19 +354,27 @@ fn link_says_the_recorded_start_and_end_of_a_program() {
     assert_eq!([STARTING, ENDED], ["status/starting", "status/ended"].map(sentence));
 }
 
-#[test]
-fn recorded_switch_is_no_lasting_refusal() {
-    let refused = |name| Down::Refused(sentence(name).to_owned());
-    assert!(refused("status/switching").is_switch());
-    assert!(!refused("status/wrong-machine").is_switch());
+#[tokio::test]
+async fn switch_is_said_as_recorded_and_is_no_lasting_refusal() {
+    let mut world = World::new(LAST, Disk::Gone).await;
+    let _old = world.serve_once(1).await;
+    world.call(1, MachineTask::Switch(Version(2))).await;
+    let event = world.next().await;
+    let MachineEvent::Detached { reason, cause } = event else { panic!("{event:?}") };
+    assert_eq!((&*reason, cause), (sentence("status/switching"), DetachCause::Switching));
+
+    let _new = world.serve_once(2).await;
+    world.call(2, MachineTask::Refuse(sentence("status/wrong-machine").to_owned())).await;
+    let event = world.next().await;
+    assert!(matches!(event, MachineEvent::Detached { cause: DetachCause::Other, .. }), "{event:?}");
 }
 
 #[test]
 fn recorded_panic_explains_the_lost_connection_after_it() {
-    for (name, explains) in [
-        ("failure/panicked", true),
-        ("failure/panicked-at-command", true),
-        ("failure/raised", false),
+    for (name, kind, explains) in [
+        ("failure/panicked", FailureKind::Panicked, true),
+        ("failure/panicked-at-command", FailureKind::Panicked, true),
+        ("failure/raised", FailureKind::Restarting, false),
     ] {
         let mut link = Link {
             has_worked: false,
@@ -398,16 +382,24 @@ fn recorded_panic_explains_the_lost_connection_after_it() {
             identity: RaftIdentity { cluster: 1, node: NodeId(2), boot: 3 },
             snapshots: no_snapshots(),
             known: watch::Sender::default(),
-            events: mpsc::channel::<LinkEvent>(1).0,
-            calls: mpsc::channel::<LinkCall>(1).1,
+            events: mpsc::channel(1).0,
+            calls: mpsc::channel(1).1,
             backoff: Backoff::new(TIMEOUT, TIMEOUT),
             was_refused: false,
             fails_since: None,
-            failure: None,
+            panic: None,
+            has_failed: false,
         };
-        link.with_panic(Down::NotRunning { reason: sentence(name).to_owned(), poison: None });
+        let reason = sentence(name).trim_end_matches(RESTARTS).to_owned();
+        link.with_panic(Down::NotRunning(Failure {
+            kind,
+            reason,
+            poison: None,
+            blames_command: false,
+        }));
         let down = link.with_panic(Down::Unreachable(String::new()));
-        assert_eq!(matches!(down, Down::NotRunning { .. }), explains, "{name}");
+        let is_explained = matches!(down, Down::NotRunning(it) if it.to_string() == sentence(name));
+        assert_eq!(is_explained, explains, "{name}");
     }
 }
 
