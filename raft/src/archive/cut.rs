@@ -161,7 +161,7 @@ mod tests {
                 last_index: indexes[indexes.len() - 1],
                 runs: runs.collect(),
                 aborted_run: None,
-                deeds: None,
+                recorded_changes: None,
             };
             ResultPart::payloads(Index(4), ran).remove(0)
         };

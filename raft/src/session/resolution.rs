@@ -201,7 +201,7 @@ mod tests {
     }
 
     fn up_to(last_index: u64) -> Ran {
-        Ran { last_index, runs: vec![Run::default()], aborted_run: None, deeds: None }
+        Ran { last_index, runs: vec![Run::default()], aborted_run: None, recorded_changes: None }
     }
 
     #[test]

@@ -79,7 +79,7 @@ fn with_two_commands() -> DigestCommits {
 
 fn commit_result(stage: &mut DigestCommits, index: u64) -> usize {
     let runs = vec![Run::new(index, CommandResult::Done("r".into()), Bytes::new())];
-    let ran = Ran { last_index: index, runs, aborted_run: None, deeds: None };
+    let ran = Ran { last_index: index, runs, aborted_run: None, recorded_changes: None };
     commit(stage, ResultPart::payloads(stage.sessions.last_index(), ran).remove(0))
 }
 
@@ -111,7 +111,7 @@ fn result_is_kept_if_the_answer_to_its_repetition_is_lost() {
     commit(&mut stage, Command { session: id.session, sequence: id.sequence, ..own }.encode());
     let runs = vec![Run::new(6, CommandResult::Refused("not applied".into()), Bytes::new())];
     let result =
-        ResultPart::payloads(Index(6), Ran { last_index: 6, runs, aborted_run: None, deeds: None })
+        ResultPart::payloads(Index(6), Ran { last_index: 6, runs, aborted_run: None, recorded_changes: None })
             .remove(0);
     let last = LogId::new(Term(1), Index(7));
     stage.take(&Entry { id: last, payload: Payload::Command(result) }, None);
@@ -163,7 +163,7 @@ fn early_run_gets_its_result_entry_at_once_but_only_in_the_term_of_its_command()
         assert!(runs_early(&mut stage, 1, &[command(Kind::Apply, "c".into())]));
         assert!(!runs_early(&mut stage, term, &[command(Kind::Apply, "d".into())]));
         let runs = vec![Run::new(8, CommandResult::Done("r".into()), Bytes::new())];
-        let ran = Ran { last_index: 8, runs, aborted_run: None, deeds: None };
+        let ran = Ran { last_index: 8, runs, aborted_run: None, recorded_changes: None };
         stage.on_link_events([MachineEvent::Ran(ran)]);
         assert_eq!(stage.execution.next_payload().is_some(), is_appended, "term {term}");
     }
