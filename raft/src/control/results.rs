@@ -21,6 +21,9 @@ const MARK_INTERVAL_MS: u64 = 1_000;
 const PLEA_INTERVAL_MS: u64 = 500;
 /// A copy in other surroundings tells its leader this often, who remembers it three times as long.
 const FOREIGN_INTERVAL_MS: u64 = 2_000;
+/// After it has granted a repair, a leader that stops waits this long for that copy. It must leave time
+/// for the rest of its stop, which has three seconds.
+const REPAIR_MS: u64 = 1_500;
 /// A copy that differs again waits for its next repair, twice as long each time.
 const FIRST_PAUSE_MS: u64 = 4_000;
 const MAX_PAUSE_MS: u64 = 600_000;
@@ -48,8 +51,10 @@ pub(crate) struct Results {
     outvoted_until_ms: u64,
     /// In which term and when this copy has last said that it is foreign.
     told_foreign: Option<(Term, u64)>,
-    /// On the leader: when each node has last said so.
+    /// On the leader: when each node has last said so, or was granted a repair.
     foreign: BTreeMap<NodeId, u64>,
+    /// On the leader: until when the last repair that it has granted may be under way.
+    repairs_until_ms: u64,
 }
 
 impl Results {
@@ -109,6 +114,12 @@ impl Results {
         self.foreign.contains_key(&node)
     }
 
+    /// Whether a copy that is known as stopped may go on at any moment. It then runs the timers after
+    /// its snapshot, and only this leader can show that they have left another state.
+    pub(crate) fn is_repairing(&self, now_ms: u64) -> bool {
+        now_ms < self.repairs_until_ms
+    }
+
     pub(super) fn note_written(&mut self, entry: &OwnEntry, now_ms: u64) {
         self.granted
             .take_if(|granted| matches!(entry, OwnEntry::Tagged(written) if written == granted));
@@ -124,7 +135,16 @@ impl Results {
         }
         match plea {
             Plea::Snapshot { from: entry } => {
-                return from != view.status.id && view.status.snapshot_index >= Index(entry);
+                // A leader that stops may be gone before it could compare the repaired copy.
+                let is_granted = from != view.status.id
+                    && view.status.snapshot_index >= Index(entry)
+                    && !view.is_draining;
+                if is_granted {
+                    // Its `Plea::Foreign` may arrive only after the repair, because it waits behind this plea.
+                    self.foreign.insert(from, view.now_ms());
+                    self.repairs_until_ms = view.now_ms() + REPAIR_MS;
+                }
+                return is_granted;
             }
             Plea::Unproven { entry } => {
                 let version = view.sessions.version_at(Index(entry));

@@ -222,16 +222,18 @@ impl DigestEntries {
         !self.is_needed() && self.now >= self.handover.drained_from
     }
 
-    /// Whether callers wait here, or this node leads and has results to mark, or a successor.
+    /// Whether callers wait here, or this node leads and has results to mark, a successor, or a copy under repair.
     fn is_needed(&self) -> bool {
         let waiting = self.commands_waiting.outstanding() + self.commits.waiting_reads();
         let status = self.raft().status();
         let leads = status.role == RoleName::Leader;
         let successor = || self.autopilot.successor(&status, &self.unfit_to_lead(&status), None);
         let copy = self.commits.standing();
+        let is_repairing =
+            copy.marks_results && self.controllers.results.is_repairing(self.now * self.tick_ms);
         waiting > 0
             || copy.awaits_mark
-            || leads && (copy.has_results_to_mark || successor().is_some())
+            || leads && (copy.has_results_to_mark || is_repairing || successor().is_some())
     }
 
     /// Refuses the requests that are in the queue when this stage has stopped.

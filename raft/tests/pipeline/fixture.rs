@@ -55,6 +55,8 @@ pub(crate) struct Node<M> {
     pub(crate) is_paused: bool,
     /// Whether the data directory takes the note that the state is doubtful.
     pub(crate) notes_doubt: bool,
+    /// Whether its pleas do not reach the leader.
+    pub(crate) loses_pleas: bool,
     calls: VecDeque<MachineTask>,
 }
 
@@ -96,6 +98,7 @@ impl<M: Machine> Node<M> {
             clock_ms: 1_000,
             is_paused: false,
             notes_doubt: false,
+            loses_pleas: false,
             calls: VecDeque::new(),
         }
     }
@@ -250,7 +253,9 @@ pub(crate) fn run(nodes: &mut [Node<impl Machine>], ticks: usize) {
     let count = nodes.len();
     for from in (0..count).cycle().take(ticks * count) {
         let sent = nodes[from].tick();
-        if let Some((NodeId(leader), plea)) = nodes[from].stage.take_plea() {
+        if let Some((NodeId(leader), plea)) = nodes[from].stage.take_plea()
+            && !nodes[from].loses_pleas
+        {
             let leader = &mut nodes[usize::try_from(leader).unwrap() - 1];
             let plea = EntriesEvent::Plea(NodeId(from as u64 + 1), plea);
             leader.inbox.push(plea);

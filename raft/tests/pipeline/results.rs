@@ -1,5 +1,7 @@
 //! Copies of a program whose results depend on a package.
 
+mod repairs;
+
 use protocol::client::Outcome;
 use protocol::machine::agenda::Event;
 use protocol::machine::surroundings::Surroundings;
@@ -52,13 +54,13 @@ impl Machine for Shop {
                 self.comparisons += 1;
                 Some(MachineEvent::Checksum { index, checksum: Ok(self.state) })
             }
+            MachineTask::Restore(meta, _) => Some(MachineEvent::Restored { applied: meta.last }),
             other @ (MachineTask::Run(_)
             | MachineTask::Repeat(_)
             | MachineTask::GoBack(_)
             | MachineTask::KeepTables
             | MachineTask::Switch(_)
             | MachineTask::Review(_)
-            | MachineTask::Restore(..)
             | MachineTask::Refuse(_)
             | MachineTask::Discard(_)) => panic!("{other:?}"),
         }

@@ -171,7 +171,13 @@ impl DigestEntries {
             return None;
         };
         let theirs = self.findings_of(successor)?;
-        (theirs.differs || theirs.seen >= entry && !theirs.is_busy).then_some(!theirs.differs)
+        let ours = self.commits.own_copy().findings;
+        let is_done = |it: &Findings| it.seen >= entry && !it.is_busy;
+        let has_checksum = |it: &Findings| it.checksums.iter().any(|(at, _)| *at >= entry);
+        // A copy that counts as broken, as it does just after its repair, announces no checksum.
+        let has_passed =
+            is_done(&ours) && is_done(theirs) && (has_checksum(theirs) || !has_checksum(&ours));
+        (theirs.differs || has_passed).then_some(!theirs.differs)
     }
 
     /// Begins a transfer. The successor must get the marks of all that this node has answered, so no
