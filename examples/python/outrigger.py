@@ -1757,8 +1757,7 @@ class Client:
 
     def _call(self, method, body, *arguments):
         data = _to_bytes(body)
-        if len(data) > _MAX_BODY_BYTES:
-            raise Refused(f"too large: {len(data)} bytes; the limit is {_MAX_BODY_BYTES}")
+        _check_body_size(data)
         result, index = method(self._link(), data, time.monotonic() + self._timeout, *arguments)
         return Answer(result if data is body else result.decode(errors="replace"), index)
 
@@ -1787,6 +1786,18 @@ def _to_bytes(body: str | bytes) -> bytes:
     if not isinstance(body, (str, bytes)):
         raise TypeError(f"commands and queries are str or bytes, not {type(body).__name__}")
     return body.encode() if isinstance(body, str) else body
+
+
+def _check_body_size(body: bytes) -> None:
+    if len(body) > _MAX_BODY_BYTES:
+        reason = f"too large: {len(body)} bytes; the limit is {_MAX_BODY_BYTES}"
+        raise _with_code(Refused(reason), "too-large")
+
+
+def _with_code(error: Exception, code: str) -> Exception:
+    """`code` ends the `type` of a problem document. The client of an `App` chooses a class by it."""
+    vars(error)["_outrigger_code"] = code
+    return error
 
 
 def _read_token(file: str) -> str:
@@ -1958,7 +1969,7 @@ class _Retries:
         """Returns 0 if it is too late for an attempt."""
         return left if (left := self.deadline - time.monotonic()) > 0.01 else 0
 
-    def pause_after(self, error, reason, status, is_foreign):
+    def pause_after(self, error, reason, status, is_foreign, code=""):
         """Takes a `_Failure`, and raises it if it is final. Returns None for an expired session."""
         link, session = self.link, self.session
         if is_foreign:  # Another endpoint may work.
@@ -1968,7 +1979,7 @@ class _Retries:
         else:
             is_final = status < 500 and status not in _TRY_AGAIN
             if status in (413, 422):  # These hold for earlier attempts, too.
-                raise error(reason)
+                raise _with_code(error(reason), code)
             if session and status in (409, 410):
                 session.has_ended = True
                 if status == 410 and self.known is Refused:
@@ -1976,7 +1987,8 @@ class _Retries:
         if error is not Refused and self.known not in (error, Committed):
             self.known, self.reason = error, reason
         if is_final:
-            raise (self.known if session else Refused if is_foreign else error)(reason)
+            kind = self.known if session else Refused if is_foreign else error
+            raise _with_code(kind(reason), code)
         # An attempt that the deadline has cut short would hide the cause behind "timed out".
         if status or self.time_left() or not self.reason:
             self.reason = reason
@@ -1996,7 +2008,10 @@ _NOT_FORWARDED = (401, 407, 413, 429)
 
 
 class _Failure(Exception):
-    """Of one attempt: its outcome, the reason, the status or 0, and whether no node answered."""
+    """Of one attempt: its outcome, the reason, the status or 0, and whether no node answered.
+
+    The code of the node's problem document can follow.
+    """
 
 
 @functools.cache
@@ -2172,4 +2187,5 @@ class _Node:
         # With these, `unknown` only means an earlier attempt. But a proxy can have made one.
         if status in (408, 421, 503) and not self.may_be_proxy:
             error = Refused
-        return _Failure(error, reason, status, False)
+        code = str(problem.get("type")).removeprefix("urn:outrigger:problem:")
+        return _Failure(error, reason, status, False, code)

@@ -242,7 +242,8 @@ class Sandbox(Caller):
         command = {"signed": [text, self.caller]} if self.caller else {"submit": text}
         self._order(**{"query": text} if is_query else command)
         if "refused" in self._last:
-            raise refusal(self._last["refused"].replace(_FOR_OPERATORS, _FOR_TESTS), scope)
+            code = self._last.get("code", "refused-by-machine")  # Release 0.1.22 gives no code.
+            raise refusal(code, self._last["refused"].replace(_FOR_OPERATORS, _FOR_TESTS), scope)
         return str(self._last["value"])
 
     def _order(self, new_app: App | None = None, /, **order: Any) -> None:

@@ -48,8 +48,8 @@ def reply(status: int, body: str = "", header: bytes = b"") -> bytes:
     return b"HTTP/1.1 %d X\r\n%bContent-Length: %d\r\n\r\n%b" % (status, header, len(body.encode()), body.encode())
 
 
-def problem(status: int, outcome: str, detail: str = "the reason") -> bytes:
-    return reply(status, json.dumps({"outcome": outcome, "detail": detail}))
+def problem(status: int, outcome: str, detail: str = "the reason", code: str = "other") -> bytes:
+    return reply(status, json.dumps({"type": f"urn:outrigger:problem:{code}", "outcome": outcome, "detail": detail}))
 
 
 class Request(NamedTuple):
@@ -168,7 +168,7 @@ async def cancel(tasks: list[asyncio.Task[str]]) -> None:
 ANSWERS = [
     *(problem(status, outcome) for status in (202, 408, 409, 410, 421, 503, 504, 507) for outcome in ("refused", "unknown")),
     problem(202, "committed"), problem(401, "refused"), problem(413, "refused"), problem(424, "unknown"),
-    problem(422, "refused", '{"error": "NotFound", "detail": "no row"}'), problem(422, "refused", "not applied: a bug"),
+    *(problem(422, "refused", it, "refused-by-machine") for it in ('{"error": "NotFound", "detail": "no row"}', "not applied: a bug")),
     problem(507, "refused", "no room for writes: full"), b"HTTP/1.1 204 No Content\r\n\r\n",
     *(reply(status, "<html>a page of a proxy") for status in (302, 401, 404, 413, 429, 502)),
     b"", b"no HTTP\r\n" + CLOSE + b"\r\n", reply(200, '"cut"', CLOSE)[:-1], reply(200, '"last"', CLOSE),
@@ -204,6 +204,17 @@ def test_both_clients_send_the_same_requests_and_raise_the_same_errors() -> None
             kinds.update(getattr(end, "__name__", "result") for end in it[0])
     print(kinds)
     assert {"result", "Refused", "Unavailable", "Unknown", "Committed", "CommandFailed"} <= set(kinds)
+
+
+@pytest.mark.parametrize("kind", [AppClient, AsyncAppClient])
+@pytest.mark.parametrize("route", ["sessions", "submit"])
+@pytest.mark.parametrize(("code", "detail", "error"), [
+    ("replaced", "any text", Unavailable), ("sequence-reused", "replaced: any text", Refused)])
+def test_type_of_a_problem_chooses_the_class(serve: Any, kind: Any, route: str, code: str, detail: str, error: type) -> None:
+    node = serve(lambda it: problem(409, "refused", detail, code) if it.route.endswith(route) else None)
+    with pytest.raises(Refused, match=f"^{detail}$") as raised:
+        run(kind(node.address, TIMEOUT_S).call(write)) if kind is AsyncAppClient else kind(node.address, TIMEOUT_S).call(write)
+    assert raised.type is error
 
 
 @pytest.mark.parametrize("count", [30, 1000])

@@ -85,15 +85,17 @@ def test_traceback_is_logged_again_after_a_minute(capsys: pytest.CaptureFixture[
         "KeyError: 'a'", "KeyError: 'd'", "(and 2 more like it since the last one in this log)"]
 
 
-@pytest.mark.parametrize(("reason", "kind"), [
-    ("not applied: the program raised an exception: KeyError", outrigger.CommandFailed),
-    ("no token", outrigger.Refused),
-    ("no room for writes: the writes of entry 7 do not fit", outrigger.Unavailable),
-    ("paused: ann has paused book", outrigger.Unavailable),
-    ('{"error": "CommandFailed", "detail": "its own"}', CommandFailed),
+@pytest.mark.parametrize(("code", "reason", "kind"), [
+    ("refused-by-machine", "not applied: the program raised an exception: KeyError", outrigger.CommandFailed),
+    ("refused-by-machine", "no room for writes: the writes of entry 7 do not fit", outrigger.Unavailable),
+    ("refused-by-machine", "paused: ann has paused book", outrigger.Unavailable),
+    ("refused-by-machine", '{"error": "CommandFailed", "detail": "its own"}', CommandFailed),
+    ("denied", "paused: any text", outrigger.Refused),
+    ("failed", "any text", outrigger.CommandFailed),
+    *((code, "any text", outrigger.Unavailable) for code in ("no-room", "paused", "replaced")),
 ])
-def test_client_tells_a_failure_from_a_refusal(reason: str, kind: type) -> None:
-    assert type(refusal(reason, {})) is kind
+def test_client_tells_a_failure_from_a_refusal(code: str, reason: str, kind: type) -> None:
+    assert type(refusal(code, reason, {})) is kind
     assert issubclass(kind, outrigger.Refused)
 
 

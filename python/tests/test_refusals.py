@@ -1,4 +1,4 @@
-"""A refusal brings its client the attributes that its class lists, and no others."""
+"""A refusal brings its client its class, whatever its text is, and the attributes that this class lists."""
 
 import asyncio
 import contextlib
@@ -6,11 +6,13 @@ import json
 import runpy
 import urllib.error
 import urllib.request
+from collections.abc import Callable
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
 import pytest
+from outrigger._functions.refusals import is_of_cluster
 from support.cluster import dev, harness
 
 from outrigger import App, AppClient, AsyncAppClient, Refused, Sandbox, Transaction
@@ -37,9 +39,21 @@ def pay(tx: Transaction, kind: str = "") -> None:
 def look(db: Reader) -> int:
     raise Overdrawn(Decimal("0.10"))
 
+class Closed(Refused):
+    pass
+
+@app.command
+def refuse(tx: Transaction, text: str) -> None:
+    raise Closed(text)
+
+@app.query
+def refuse_to_read(db: Reader, text: str) -> int:
+    raise Closed(text)
+
 if __name__ == "__main__":
     app.run()
 """
+BEGINNINGS = ["no room for writes: ", "paused: ", "replaced: ", "not applied: ", "too large: "]
 
 
 @pytest.fixture(scope="module")
@@ -54,6 +68,23 @@ def check(refusal: Any) -> None:
     assert (str(refusal), refusal.status, refusal.missing) == ("not enough", 409, Decimal("0.10"))
     with pytest.raises(AttributeError, match=r"write for_clients = \('balance',\)"):
         _ = refusal.balance
+
+
+def check_classes(program: dict[str, Any], calls: dict[Callable[..., Any], str]) -> None:
+    """`calls` has the name of the function for each way to call one."""
+    for call, name in calls.items():
+        for text in BEGINNINGS:
+            with pytest.raises(program["Closed"], match=f"^{text}$"):
+                call(program[name], text)
+
+        with pytest.raises(Refused, match=r"^too large: ") as refusal:
+            call(program[name], "a" * (1 << 20))
+        assert refusal.type is Refused and not is_of_cluster(refusal.value)
+
+
+def test_text_of_a_refusal_does_not_choose_its_class_in_a_sandbox(program: dict[str, Any]) -> None:
+    with Sandbox(program["app"]) as box:
+        check_classes(program, {box.call: "refuse", box.query: "refuse_to_read"})
 
 
 def test_sandbox_gets_the_listed_attributes(program: dict[str, Any]) -> None:
@@ -108,7 +139,7 @@ def test_subclass_sends_its_own_attributes_and_those_of_its_base() -> None:
         _ = refusal.value.detail
 
 
-def test_each_client_of_a_cluster_gets_the_listed_attributes(
+def test_each_client_of_a_cluster_gets_the_class_and_the_listed_attributes(
     program: dict[str, Any], tmp_path: Path
 ) -> None:
     with (
@@ -125,6 +156,16 @@ def test_each_client_of_a_cluster_gets_the_listed_attributes(
             with pytest.raises(program["Overdrawn"]) as refusal:
                 call()
             check(refusal.value)
+
+        async_client = AsyncAppClient(address, harness.PATIENCE_S)
+        calls = {
+            client.call: "refuse",
+            client.query: "refuse_to_read",
+            lambda *args: next(client.watch(*args)): "refuse_to_read",
+            lambda *args: asyncio.run(async_client.call(*args)): "refuse",
+        }
+        check_classes(program, calls)
+        async_client.close()
 
         with pytest.raises(urllib.error.HTTPError) as problem:
             urllib.request.urlopen(f"http://{address}/v1/call/pay", b"{}")

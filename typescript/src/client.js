@@ -5,7 +5,6 @@ const { Credentials, withVariables } = require('./credentials.js');
 const { Endpoint } = require('./endpoint.js');
 const {
   Committed,
-  Refused,
   Unavailable,
   Unknown,
   objectIn,
@@ -193,11 +192,10 @@ class AppClient {
 }
 
 /** @param {Handle} it @param {Reply} reply */
-function resultOf(it, { outcome, text, isFinal, status }) {
+function resultOf(it, { outcome, text, isFinal, code }) {
   if (outcome === 'applied') return parse(text);
-  if (outcome === 'refused' && status === 413) throw new Refused(text);
   if (outcome === 'refused')
-    throw isFinal ? refusal(text, it.program.refusals) : new Unavailable(text);
+    throw isFinal ? refusal(code, text, it.program.refusals) : new Unavailable(text);
   throw new (outcome === 'committed' ? Committed : Unknown)(text);
 }
 

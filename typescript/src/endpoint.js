@@ -15,6 +15,7 @@ const NOT_FORWARDED = [401, 407, 413, 429];
  * @property {'applied' | 'refused' | 'committed' | 'unknown'} outcome of this attempt alone
  * @property {string} text the result, or what has gone wrong
  * @property {number} [status] only if a node has answered
+ * @property {string} [code] ends the `type` of the node's problem document
  * @property {string} [kind] of a refusal, only from the route of a function
  * @property {Record<string, unknown>} [attributes] of that refusal
  * @property {boolean} [isFinal] another attempt would get the same
@@ -145,14 +146,15 @@ class Endpoint {
       return { status, isFinal, outcome: 'applied', text };
     if (status === 204)
       return { status, isFinal, outcome: 'committed', text: 'the result is no longer kept' };
-    const { outcome, detail, index, error: kind, attributes } = objectIn(text);
+    const { type, outcome, detail, index, error: kind, attributes } = objectIn(text);
     if (['refused', 'committed', 'unknown'].includes(outcome)) {
       if (status === 401 && this.#credentials.isRenewed) return { status, outcome, text: detail };
       if (status === 424 && index) return { status, isFinal, outcome: 'committed', text: detail };
       // With these, `unknown` only means an earlier attempt. But a proxy can have made one.
       const isRefused = [408, 421, 503].includes(status) && !this.#mayBeProxy;
       const known = isRefused ? 'refused' : outcome;
-      return { status, isFinal, outcome: known, text: detail, kind, attributes };
+      const code = `${type}`.replace('urn:outrigger:problem:', '');
+      return { status, isFinal, outcome: known, text: detail, code, kind, attributes };
     }
     const isRefused = route === 'submit' ? NOT_FORWARDED.includes(status) : isFinal;
     return {

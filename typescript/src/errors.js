@@ -87,18 +87,32 @@ function safeText(read) {
 const messageOf = (error) => safeText(() => error?.message ?? error);
 
 /**
- * Returns a refusal as the class that the program has thrown.
+ * Returns a refusal in its class.
+ * @param {string | undefined} code ends the `type` of a problem document, or comes from the node of a `Sandbox`
  * @param {string} reason as the node gives it
  * @param {readonly Function[]} own the classes of the program
  * @returns {Refused}
  */
-function refusal(reason, own) {
-  if (/^(no room for writes|paused|replaced): /.test(reason)) return new Unavailable(reason);
-  const { error: name, detail, attributes } = objectIn(reason);
-  if (typeof name !== 'string' || typeof detail !== 'string')
-    return reason.startsWith('not applied: ')
-      ? new CommandFailed(reason)
-      : refusedByCluster(reason);
+function refusal(code, reason, own) {
+  if (code === 'refused-by-machine') return storedRefusal(reason, own);
+  if (code === 'no-room' || code === 'paused' || code === 'replaced')
+    return new Unavailable(reason);
+  if (code === 'failed') return new CommandFailed(reason);
+  return code === 'too-large' ? new Refused(reason) : refusedByCluster(reason);
+}
+
+/**
+ * `/v1/submit` and `/v1/query` serve any state machine, so they pass on a result as the log stores it. Its first
+ * bytes are a tag that never changes; see protocol/src/tables/rejection.rs. The program's own text is within JSON.
+ * @param {string} stored @param {readonly Function[]} own
+ * @returns {Refused}
+ */
+function storedRefusal(stored, own) {
+  const tags = { failed: 'not applied: ', paused: 'paused: ', 'no-room': 'no room for writes: ' };
+  for (const [code, tag] of Object.entries(tags))
+    if (stored.startsWith(tag)) return refusal(code, stored, own);
+  const { error: name, detail, attributes } = objectIn(stored);
+  if (typeof name !== 'string' || typeof detail !== 'string') return refusedByCluster(stored);
   return refusalOfKind(name, detail, own, objectIn(attributes ?? '{}'));
 }
 

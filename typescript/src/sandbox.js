@@ -167,9 +167,10 @@ class Sandbox {
     if (errors.length) throw errors[0];
     const failed = this.#last.failed.find(({ id }) => !known.has(id));
     if (failed) throw new Error(failed.error);
-    if (done.refused !== undefined)
-      throw refusal(done.refused.replace(ADVICE_FOR_OPERATORS, ADVICE_FOR_TESTS), program.refusals);
-    return done.value;
+    if (done.refused === undefined) return done.value;
+    const code = done.code ?? 'refused-by-machine'; // Release 0.1.22 gives no code.
+    const reason = done.refused.replace(ADVICE_FOR_OPERATORS, ADVICE_FOR_TESTS);
+    throw refusal(code, reason, program.refusals);
   }
 }
 

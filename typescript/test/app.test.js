@@ -34,6 +34,16 @@ function runner(t) {
   };
 }
 
+test('text of a refusal does not choose its class', (t) => {
+  const run = runner(t);
+  for (const tag of ['no room for writes', 'paused', 'replaced', 'not applied', 'too large']) {
+    const refuse = () => {
+      throw new InvalidValue(`${tag}: mine`);
+    };
+    assert.throws(() => run(refuse), { name: 'InvalidValue', message: `${tag}: mine` });
+  }
+});
+
 test('sandbox prepares rows and tables by the rules of commands', (t) => {
   const app = newApp();
   const values = app.query('values', (db) => db.sql('SELECT v FROM t ORDER BY v'));

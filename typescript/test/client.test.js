@@ -7,6 +7,13 @@ const { test } = require('node:test');
 const { AppClient } = require('outrigger');
 const { SoldOut, note, notes } = require('./notes.js');
 
+const refused = (code, detail) => ({
+  type: `urn:outrigger:problem:${code}`,
+  outcome: 'refused',
+  detail,
+});
+const stored = (detail) => [422, refused('refused-by-machine', detail)];
+
 const ANSWERS = {
   ok: [200, 7],
   no_leader: [503, { outcome: 'unknown', detail: 'no leader' }],
@@ -15,9 +22,12 @@ const ANSWERS = {
   not_kept: [204, {}],
   expired: [410, { outcome: 'unknown', detail: 'the session has expired' }],
   denied: [401, { outcome: 'refused', detail: 'no token' }],
-  sold_out: [422, { outcome: 'refused', detail: '{"error": "SoldOut", "detail": "no tea"}' }],
-  failed: [422, { outcome: 'refused', detail: 'not applied: the program raised an exception' }],
-  paused: [422, { outcome: 'refused', detail: 'paused: ann has paused note' }],
+  sold_out: stored('{"error": "SoldOut", "detail": "no tea"}'),
+  failed: stored('not applied: the program raised an exception'),
+  paused: stored('paused: ann has paused note'),
+  no_room: stored('no room for writes: the writes of entry 7 do not fit'),
+  replaced: [409, refused('replaced', 'any text')],
+  reused: [409, refused('sequence-reused', 'replaced: any text')],
   proxy_error: [502, 'Bad Gateway'],
 };
 
@@ -100,6 +110,9 @@ test('error holds for all attempts', async (t) => {
     [['denied'], 'Refused'],
     [['failed'], 'CommandFailed'],
     [['paused'], 'Unavailable'],
+    [['no_room'], 'Unavailable'],
+    [['replaced'], 'Unavailable'],
+    [['reused'], 'Refused'],
     [['slow', 'reset'], 'Committed'],
     [['reset', 'not_kept'], 'Committed'],
   ];

@@ -77,6 +77,14 @@ test('program on a cluster', async (t) => {
     },
   );
 
+  await t.test('text of a refusal does not choose its class', async () => {
+    for (const tag of ['no room for writes', 'paused', 'replaced', 'not applied', 'too large']) {
+      const text = `${tag}: mine`;
+      const refused = { name: 'NotFound', message: text };
+      await assert.rejects(client.call(counter.refuse, { text }), refused);
+    }
+  });
+
   await t.test('effect is tried again, or given up', async () => {
     for (const to of ['date', 'ann', 'nobody', 'down']) await client.call(counter.send, { to });
     await until(

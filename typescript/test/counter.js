@@ -2,7 +2,7 @@
 
 const { writeSync } = require('node:fs');
 const { setTimeout: sleep } = require('node:timers/promises');
-const { App, Refused } = require('outrigger');
+const { App, NotFound, Refused } = require('outrigger');
 
 const app = new App('counter', { migrations: 'migrations' });
 
@@ -19,6 +19,10 @@ exports.about = app.command('about', (tx) => {
   console.log('{"id": 1, "value": "from console.log"}');
   writeSync(1, '{"id": 1, "value": "from a logger"}\n');
   return { rules: 'old', columns: Object.keys(tx.one('SELECT * FROM counter')), caller: tx.caller };
+});
+
+exports.refuse = app.command('refuse', (_, { text }) => {
+  throw new NotFound(text);
 });
 
 exports.total = app.query('total', (db) => db.one('SELECT n FROM counter').n);

@@ -80,7 +80,7 @@ class _Remote(Caller):
         except Refused as reason:
             if type(reason) is not Refused:
                 raise
-            raise refusal(str(reason), scope) from None
+            raise refusal(vars(reason).get("_outrigger_code"), str(reason), scope) from None
 
 
 class AppClient(_Remote):
@@ -207,5 +207,5 @@ class AsyncAppClient(_Remote):
         except Refused as reason:
             if type(reason) is not Refused:
                 raise
-            raise refusal(str(reason), scope) from None
+            raise refusal(vars(reason).get("_outrigger_code"), str(reason), scope) from None
         return answer.decode(errors="replace")

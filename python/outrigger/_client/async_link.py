@@ -22,10 +22,10 @@ from .._base.errors import Committed, Refused, Unavailable, Unknown
 from .connection import Connection, until
 from .http import (  # type: ignore[attr-defined]
     _MANY_CLIENTS,
-    _MAX_BODY_BYTES,
     _MAX_REQUESTS,
     _WINDOW,
     Client,
+    _check_body_size,
     _clients,
     _Failure,
     _Link,
@@ -140,8 +140,7 @@ class AsyncLink:
             if not task.cancelled():
                 task.exception()  # Otherwise asyncio logs it, if the caller has gone.
 
-        if len(data) > _MAX_BODY_BYTES:
-            raise Refused(f"too large: {len(data)} bytes; the limit is {_MAX_BODY_BYTES}")
+        _check_body_size(data)
         loop = asyncio.get_running_loop()
         queues = self._queues.get(loop) or self._queues.setdefault(loop, _Queues())
         call, places = _Call(time.monotonic() + self._timeout, queues), queues.queries if is_query else queues.commands

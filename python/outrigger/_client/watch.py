@@ -25,7 +25,7 @@ from .._values.arguments import Function
 from .async_link import AsyncLink
 from .connection import CONNECT_SECONDS, READ_BYTES, address_of, connect
 from .events import Event, Events, Response
-from .http import _MAX_BODY_BYTES, _TRY_AGAIN, _Link
+from .http import _MAX_BODY_BYTES, _TRY_AGAIN, _check_body_size, _Link
 
 # pyright: reportPrivateUsage=false
 
@@ -40,8 +40,7 @@ class Watch:
     """For each connection: `begin`, then `feed` and `take` while `is_open`, then `pause`."""
 
     def __init__(self, link: _Link | AsyncLink, timeout: float, function: Function, args: bytes) -> None:
-        if len(args) > _MAX_BODY_BYTES:
-            raise Refused(f"too large: {len(args)} bytes; the limit is {_MAX_BODY_BYTES}")
+        _check_body_size(args)
         self._nodes, self._position, self._timeout = link.nodes, link.in_use, timeout
         self._function, self._args = function, args
         self._index: int | None = None  # Of the newest value.
@@ -133,7 +132,7 @@ class Watch:
             self._deadline, self._pause, self._rejections = None, _FIRST_PAUSE_SECONDS, {}
 
     def _read_problem(self, status: int, document: bytes) -> None:
-        kind, reason, status, is_foreign = self._node.failure(status, document).args
+        kind, reason, status, is_foreign, *_ = self._node.failure(status, document).args
         self.is_open, self._reason = False, reason
         if status >= 500 or status in _TRY_AGAIN:
             return

@@ -23,17 +23,30 @@ def kind_of(refusal: Refused) -> str:
     return type(refusal).__name__
 
 
-def refusal(reason: str, scope: dict[str, Any]) -> Refused:
-    """Returns a refusal as the class that the program has raised, if this process has that."""
+def refusal(code: str | None, reason: str, scope: dict[str, Any]) -> Refused:
+    """Returns a refusal in its class. `code` ends the `type` of a problem document, or comes from the node of a `Sandbox`."""
+    if code == "refused-by-machine":
+        return _stored_refusal(reason, scope)
+    if code in ("no-room", "paused", "replaced"):
+        return Unavailable(reason)
+    if code == "failed":
+        return CommandFailed(reason)
+    return Refused(reason) if code == "too-large" else _of_cluster(Refused(reason))
+
+
+def _stored_refusal(stored: str, scope: dict[str, Any]) -> Refused:
+    """`/v1/submit` and `/v1/query` serve any state machine, so they pass on a result as the log stores it.
+
+    Its first bytes are a tag that never changes; see protocol/src/tables/rejection.rs. The program's own text is within JSON.
+    """
+    for tag, code in ("not applied: ", "failed"), ("paused: ", "paused"), ("no room for writes: ", "no-room"):
+        if stored.startswith(tag):
+            return refusal(code, stored, scope)
     try:
-        found = msgspec.json.decode(reason, type=dict[str, str])
+        found = msgspec.json.decode(stored, type=dict[str, str])
         name, detail = found["error"], found["detail"]
-    except (msgspec.DecodeError, KeyError):  # It comes from the cluster.
-        if reason.startswith(("no room for writes: ", "paused: ", "replaced: ")):
-            return Unavailable(reason)
-        if reason.startswith("not applied: "):
-            return CommandFailed(reason)
-        return Refused(reason) if reason.startswith("too large: ") else _of_cluster(Refused(reason))
+    except (msgspec.DecodeError, KeyError):  # It is not from a program with tables.
+        return _of_cluster(Refused(stored))
     return named_refusal(name, detail, scope, found.get("attributes", "{}"))
 
 

@@ -1,7 +1,8 @@
 //! Tables for the tests of a program: the code of a node, without a cluster.
 //!
 //! The test is the program, too. Both sides write lines of JSON. The test gives an [`Order`]. It then
-//! gets requests as a program does, and at last a line with `done`.
+//! gets requests as a program does, and at last a line with `done`. A refusal there has its text in `refused`, and its
+//! kind in `code`.
 
 use std::cell::RefCell;
 use std::io::{self, BufRead, Write};
@@ -12,6 +13,7 @@ use std::time::{Duration, Instant};
 use protocol::client::MAX_COMMAND_BYTES;
 use protocol::machine::agenda::MAX_EFFECT_BYTES;
 use protocol::machine::timers::{MAX_LISTED, Selection};
+use protocol::tables::rejection::Rejection;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -53,6 +55,17 @@ enum Order {
     Finish(Box<Event>),
     /// A statement of the [connection for tests](test_connection), and its values.
     Execute(String, Vec<Box<RawValue>>),
+}
+
+impl Order {
+    /// Says why a node would not take this command or query.
+    fn too_large(&self) -> Option<String> {
+        let (Self::Submit(text) | Self::Signed(text, _) | Self::Query(text)) = self else {
+            return None;
+        };
+        (text.len() > MAX_COMMAND_BYTES)
+            .then(|| format!("too large: {} bytes; the limit is {MAX_COMMAND_BYTES}", text.len()))
+    }
 }
 
 struct Test<R, W> {
@@ -123,13 +136,6 @@ impl Simulation<'_> {
         }
         let is_blank = std::mem::take(&mut self.is_blank);
         match order {
-            Order::Submit(text) | Order::Signed(text, _) | Order::Query(text)
-                if text.len() > MAX_COMMAND_BYTES =>
-            {
-                let why =
-                    format!("too large: {} bytes; the limit is {MAX_COMMAND_BYTES}", text.len());
-                Ok(CommandResult::Refused(why.into()))
-            }
             Order::Execute(text, values) => {
                 let values: Vec<_> = values.iter().map(|it| &**it).collect();
                 let ran = test_connection::run(&self.tables.sql, &text, &values, self.time_ms);
@@ -317,15 +323,11 @@ impl Simulation<'_> {
 
     /// Carries out an order. Also after an error, the test learns what waits: the timers before a command that fails keep their writes.
     fn report(&mut self, order: &str) -> Result<Value, MachineError> {
-        let result = self.obey(serde_json::from_str(order).map_err(failed)?);
-        let result = result.and_then(|result| self.catch_up().map(|()| result));
-        let (kind, outcome) = match result {
-            Ok(CommandResult::Done(bytes)) => ("value", String::from_utf8_lossy(&bytes).into()),
-            Ok(CommandResult::Refused(bytes)) => {
-                ("refused", String::from_utf8_lossy(&bytes).into())
-            }
-            Ok(CommandResult::Skipped) => ("value", "null".to_owned()),
-            Err(error) => ("error", error.to_string()),
+        let order: Order = serde_json::from_str(order).map_err(failed)?;
+        let mut report = if let Some(why) = order.too_large() {
+            json!({"refused": why, "code": "too-large"})
+        } else {
+            outcome(self.obey(order).and_then(|result| self.catch_up().map(|()| result)))
         };
 
         let effects = self.tables.effects(Position::default(), usize::MAX)?;
@@ -342,7 +344,29 @@ impl Simulation<'_> {
         };
         let effects: Vec<_> = effects.iter().map(describe).collect::<Result<_, MachineError>>()?;
         let failed = self.tables.timers(&Selection::first(0, MAX_LISTED))?.failed;
-        Ok(json!({kind: outcome, "effects": effects, "failed": failed, "time_ms": self.time_ms}))
+        report["effects"] = json!(effects);
+        report["failed"] = json!(failed);
+        report["time_ms"] = json!(self.time_ms);
+        Ok(report)
+    }
+}
+
+/// Returns the members of a report that say how its order has ended.
+fn outcome(result: Result<CommandResult, MachineError>) -> Value {
+    match result {
+        Ok(CommandResult::Done(bytes)) => json!({"value": String::from_utf8_lossy(&bytes)}),
+        Ok(CommandResult::Refused(stored)) => {
+            // Where HTTP has a name for the problem, the code is that name, so a package needs only one table.
+            let code = match Rejection::decode(&stored) {
+                Some(Rejection::Refused(_)) | None => "refused-by-machine",
+                Some(Rejection::Failed(_)) => "failed",
+                Some(Rejection::Paused(_)) => "paused",
+                Some(Rejection::NoRoom(_)) => "no-room",
+            };
+            json!({"refused": String::from_utf8_lossy(&stored), "code": code})
+        }
+        Ok(CommandResult::Skipped) => json!({"value": "null"}),
+        Err(error) => json!({"error": error.to_string()}),
     }
 }
 
