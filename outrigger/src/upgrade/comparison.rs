@@ -183,7 +183,7 @@ pub(super) async fn save(
 /// Prints how many commands `--recompute` runs again.
 pub(super) async fn show_recomputed(change: &Change) -> Result<()> {
     let (node, history) = read(change).await.map_err(|it| it.into_error(change.old))?;
-    if has_tables(node) {
+    if has_tables(node) && super::new_release::earlier_executable(change).is_none() {
         // The start checks the new migrations. At an old entry, no node would do that.
         let trial = load(node, change.new, &history, None).await;
         let failed =

@@ -65,6 +65,7 @@ use crate::supervisor::control::{Description, RunningSupervisor};
 /// Longest time to wait for a node whose state machine does not catch up.
 const STALL_LIMIT: Duration = Duration::from_mins(2);
 const INTERVAL: Duration = Duration::from_millis(50);
+const NOTHING_CHANGED: &str = "Nothing was changed (--dry-run).\n";
 
 /// Arguments of `outrigger upgrade`.
 #[derive(Args, Debug)]
@@ -206,7 +207,7 @@ impl Upgrade {
             commits::tell(&found.description, change, !self.dry_run).await;
         }
         if self.dry_run {
-            print("Nothing was changed (--dry-run).\n");
+            print(NOTHING_CHANGED);
             return Ok(());
         }
         let way_back = if probe::brakes(&found.description, change).await.is_some_and(|it| it.1) {

@@ -1,13 +1,19 @@
 //! What a running node must have before it is restarted with this release. Afterwards, its clients would notice the lack.
 
+use std::path::{Path, PathBuf};
+
 use anyhow::{Context, Result, bail};
 use protocol::client::health::connect_monitor;
 use protocol::level::FLOOR;
-use protocol::machine::versions::Version;
+use protocol::settings::Program;
 use state_machine::{bytes_of_tables, step_to_edition};
+use tokio::process::Command;
 
-use super::nodes::{self, ANSWER_LIMIT, Node, within};
-use super::trial::Trial;
+use super::NOTHING_CHANGED;
+use super::comparison::Terms;
+use super::nodes::{self, ANSWER_LIMIT, Change, Node, within};
+use super::objection::Objection;
+use crate::os::output::print;
 use crate::supervisor::control::Description;
 
 /// Refuses a cluster that this release cannot join node by node.
@@ -45,17 +51,11 @@ pub(crate) async fn check_edition(cluster: &Description) -> Result<()> {
         .with_context(|| format!("cannot read the tables of {}", node.name()))?;
     let Some(step) = step else { return Ok(()) };
 
-    // Without a version, no trial can ask the program for its package.
-    let Some(version) = node.program.cluster else {
-        bail!(
-            "no node was restarted, because this release may refuse each command. If the program has no package for Python or \
-             TypeScript, restart the service of each node yourself. Otherwise {step}"
-        );
-    };
-    if may_have_package(node, version).await {
-        bail!("no node was restarted, because this release would refuse each command: {step}");
-    }
-    Ok(())
+    // A node of 0.1.22 does not tell whether its program has a package.
+    bail!(
+        "no node was restarted, because this release would refuse each command: {step}\n\
+         If the program speaks the protocol without the package for Python or TypeScript, it needs only `\"edition\": 2027` beside its migrations in `hello`"
+    );
 }
 
 /// Returns a line for the operator if the nodes run, but refuse each command because their tables lack the edition.
@@ -72,12 +72,38 @@ pub(crate) async fn warning_of_edition(cluster: &Description) -> Option<String> 
     Some(format!("warning: commands are refused: {failure}\n"))
 }
 
-/// A program without a package is admitted at once. One that does not start has probably got the new package already.
-async fn may_have_package(node: &Node, version: Version) -> bool {
-    let Ok(trial) = Trial::start(node, version, 0).await else { return true };
-    let surroundings = trial.surroundings().await;
-    trial.end().await;
-    surroundings.map_or(true, |it| it.may_have_package())
+/// Returns the executable of the nodes, if they run an earlier release. Its file may have been replaced already.
+///
+/// Only that executable can make a dry run on them, because a trial speaks the contract of its node.
+pub(super) fn earlier_executable(change: &Change) -> Option<PathBuf> {
+    let node = change.nodes.iter().find(|node| is_earlier(&node.status.version))?;
+    let raft = node.description.processes.iter().find(|it| it.program == Program::Raft)?;
+    Some(format!("/proc/{}/exe", raft.pid?).into())
+}
+
+/// Lets the [`earlier_executable`] make the dry run, and prints what it finds.
+pub(super) async fn dry_run_by(
+    executable: &Path,
+    cluster: &Description,
+    terms: Terms,
+) -> Result<(), Objection> {
+    print("The nodes still run an earlier release, which makes the dry run…\n");
+    let mut command = Command::new(executable);
+    command.arg0("outrigger").args(["upgrade", "--dry-run", "--data"]).arg(&cluster.directory);
+    command.arg(format!("--trial-time={}ms", terms.limit.as_millis()));
+    command.args(terms.is_strict.then_some("--strict"));
+
+    let ended = command.kill_on_drop(true).output().await.map_err(|error| {
+        Objection::OfEarlierRelease(format!(
+            "cannot start the executable of the running nodes: {error}. Upgrade the program with the command of their release"
+        ))
+    })?;
+    print(&String::from_utf8_lossy(&ended.stdout).replace(NOTHING_CHANGED, ""));
+    if ended.status.success() {
+        return Ok(());
+    }
+    let objection = String::from_utf8_lossy(&ended.stderr);
+    Err(Objection::OfEarlierRelease(objection.trim_start_matches("error: ").trim_end().to_owned()))
 }
 
 /// Whether a node runs a release before 0.2.0.

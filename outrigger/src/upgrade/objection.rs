@@ -46,6 +46,9 @@ pub(super) enum Objection {
     Untried(String),
     #[error("{0}")]
     NoRoom(String),
+    /// As the command of the nodes' release says it, with what to do.
+    #[error("{0}")]
+    OfEarlierRelease(String),
     #[error("cannot read the old commands of {node}: {reason}")]
     Unreadable { node: String, reason: String },
 }
@@ -85,6 +88,7 @@ impl Objection {
             Self::Untried(_) => {
                 anyhow!("{self}. Nothing was changed. Try again, or pass it with `upgrade --force`")
             }
+            Self::OfEarlierRelease(_) => anyhow!("{self}"),
             Self::NoRoom(_) => anyhow!("{self}. Nothing was changed"),
             Self::Unreadable { .. } => anyhow!("{self}. Nothing was changed. Run `upgrade` again"),
         }
@@ -101,6 +105,7 @@ impl Objection {
             | Self::Breaks(_)
             | Self::Differs
             | Self::OtherKey(_)
+            | Self::OfEarlierRelease(_)
             | Self::Lacks(_) => Some(self.to_string()),
             Self::Unusable(_) | Self::Untried(_) | Self::NoRoom(_) | Self::Unreadable { .. } => {
                 None

@@ -11,7 +11,6 @@ use protocol::level::Level;
 use protocol::machine::agenda::{Position, Report, Review};
 use protocol::machine::entries::{Entry, EntryBatchBuilder};
 use protocol::machine::snapshot as stream;
-use protocol::machine::surroundings::Surroundings;
 use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::{Version, VersionServiceClient};
 use protocol::machine::{
@@ -66,8 +65,12 @@ impl Trial {
         let machine = contract::connect(&endpoint, origin, NODE, BOOT, APPLY_LIMIT).await?;
         let trial = Self { _owner: None, machine, socket, origin, can: Capabilities::default() };
         let request = Attach { keeps_tables: is_alone, ..trial.attach_request() };
-        let info = trial.machine.client.attach(within(STALL_LIMIT), request).await??;
-        Ok(Self { can: info.can, ..trial })
+        match trial.machine.client.attach(within(STALL_LIMIT), request).await? {
+            Ok(info) => Ok(Self { can: info.can, ..trial }),
+            // The whole failure would promise a restart.
+            Err(AttachError::NotRunning(failure)) => bail!(failure.reason),
+            Err(error) => bail!(error),
+        }
     }
 
     /// Waits until the program runs again, because a run may have ended it.
@@ -91,11 +94,6 @@ impl Trial {
         while directory.exists() && since.elapsed() < END_LIMIT {
             tokio::time::sleep(INTERVAL).await;
         }
-    }
-
-    /// Returns what its program runs on.
-    pub(super) async fn surroundings(&self) -> Result<Surroundings> {
-        Ok(self.attach(APPLY_LIMIT).await??.program.surroundings)
     }
 
     /// Whether it may run on its data. Tables that have run without the edition admit only a version that names it.

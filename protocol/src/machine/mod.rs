@@ -10,11 +10,13 @@
 //! | for commands | [`attach`](StateMachineService::attach) | the calls that change the state, or must follow a change directly, as the reads of a machine without tables do |
 //! | beside it | [`attach_beside`](StateMachineService::attach_beside) | pings, the reads of tables, and the calls that wait for news |
 //!
-//! No call on the first connection waits for a later one, so one thread can read them, carry them out and answer them in turn.
+//! `raft` sends the calls on the first connection in their order, so one thread can read them, carry them out and answer them in turn.
+//! Only a checksum is answered later, from another thread.
 //! A snapshot has a third connection.
 //!
 //! A user's executable in Rust is a server of this contract, and it is not rebuilt with each release. So the contract
-//! [grows](crate::wire#how-a-contract-grows) only at its ends. Such an executable implements the trait `Machine` of the crate `state-machine`.
+//! [grows](crate::wire#how-a-contract-grows) only at its ends: a new method comes last, whichever connection it takes. "How to add a call" in
+//! `CONTRIBUTING.md` has the steps. Such an executable implements the trait `Machine` of the crate `state-machine`.
 //!
 //! Indexes and terms refer to the Raft log; 0 means "none yet".
 

@@ -210,7 +210,12 @@ mod tests {
             let runs = indexes
                 .iter()
                 .map(|it| Run::new(*it, CommandResult::Done(text.into()), Bytes::new()));
-            let ran = Ran { last_index: 12, runs: runs.collect(), aborted_run: None, recorded_changes: None };
+            let ran = Ran {
+                last_index: 12,
+                runs: runs.collect(),
+                aborted_run: None,
+                recorded_changes: None,
+            };
             ResultPart::payloads(Index(seen), ran).remove(0)
         };
         let log = [

@@ -121,7 +121,12 @@ mod tests {
 
     fn parts_of(index: u64, bytes: usize) -> (Vec<Run>, Vec<ResultPart>) {
         let runs = vec![Run::new(index, CommandResult::Done("r".into()), vec![7; bytes].into())];
-        let ran = Ran { last_index: index, runs: runs.clone(), aborted_run: None, recorded_changes: None };
+        let ran = Ran {
+            last_index: index,
+            runs: runs.clone(),
+            aborted_run: None,
+            recorded_changes: None,
+        };
         let payloads = ResultPart::payloads(Index(9), ran);
         for payload in &payloads {
             assert_eq!((Command::decode(payload), Tagged::decode(payload)), (None, None));
@@ -140,8 +145,10 @@ mod tests {
         ];
         let aborted_run =
             Some(AbortedRun { entry: 5, work: Some("w".into()), cause: 1, reason: "x".into() });
-        let payloads =
-            ResultPart::payloads(Index(9), Ran { last_index: 4, runs, aborted_run, recorded_changes: None });
+        let payloads = ResultPart::payloads(
+            Index(9),
+            Ran { last_index: 4, runs, aborted_run, recorded_changes: None },
+        );
         assert_eq!(protocol::hex::to_hex(&payloads.concat()), recorded);
     }
 

@@ -14,9 +14,10 @@
 //!
 //! 1. [`handle`](digest_entries::DigestEntries::handle): new entries, for the log and the peers.
 //! 2. `run_second_stage`: committed entries, for the
-//!    state machine, and its results, for the callers. The disk is already writing meanwhile.
+//!    state machine, and its results, for the callers. The disk is already writing meanwhile, unless a command runs early.
 //!
 //! A command of a program with tables passes `execution` between its commit and its apply. There the leader runs it once.
+//! A command that arrives alone runs *early*, before its commit.
 //!
 //! What watches the cluster and decides is in `control`. What judges this node's copy is in `checks`.
 

@@ -1,6 +1,6 @@
 //! Collects what one turn of the pipeline gives to the log and to the peers, so that it costs each node one sync.
 //!
-//! A command that [runs early](crate::pipeline::digest_commits) has no answer before its result entry is committed. So if
+//! A command that runs early (`pipeline::execution::runner`) has no answer before its result entry is committed. So if
 //! its function has been quick, its own entry waits here for that result. To the core, this is a slow disk and a slow network.
 
 use std::collections::BTreeSet;

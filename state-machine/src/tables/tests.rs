@@ -71,7 +71,7 @@ impl Rules for Script {
                 Some(sql) => json!({"sql": sql}),
                 None => ask.clone(),
             };
-            let answer = [b"{", &reply(&to_raw_value(&ask).unwrap())[..], b"}"].concat();
+            let answer = [b"{", &reply(&to_raw_value(&ask).unwrap()).members[..], b"}"].concat();
             let answer: Value = serde_json::from_slice(&answer).unwrap();
             if let Some(error) = answer.get("error").filter(|_| !catches) {
                 let [kind, detail] = ["kind", "detail"].map(|name| error[name].as_str().unwrap());

@@ -25,6 +25,7 @@ use self::present::{Alone, Present};
 use super::comparison::{self, COPIES_OF_TABLES, Comparison, ENOUGH_COMMANDS, Terms, load_both};
 use super::findings::Findings;
 use super::history::{History, Recorded};
+use super::new_release;
 use super::nodes::{Change, Node};
 use super::objection::Objection;
 use super::waiting::{Pair, Point};
@@ -40,6 +41,10 @@ pub(super) async fn show(
     change: &Change,
     terms: Terms,
 ) -> Result<(), Objection> {
+    if let Some(executable) = new_release::earlier_executable(change) {
+        return new_release::dry_run_by(&executable, cluster, terms).await;
+    }
+
     let Change { old, new, .. } = *change;
     print(&format!("Comparing the new version {new} with the cluster's version {old}…\n"));
     let (node, history) = Box::pin(comparison::read(change)).await?;

@@ -4,6 +4,7 @@
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use protocol::client::{DeclineCode, QueryError, SubmitError};
 use protocol::kv::json::with_bytes;
 use protocol::tables::UNKNOWN_NAME;
@@ -94,6 +95,8 @@ pub(super) enum Outcome {
 pub(super) struct Problem {
     kind: Kind,
     detail: String,
+    /// The result of a command or query that the state machine has refused.
+    refused: Option<Bytes>,
     /// A read of a known age says why the copy of this node has not answered. That must stay.
     explains_copy: bool,
     outcome: Outcome,
@@ -111,7 +114,16 @@ impl Problem {
     pub(super) fn new(kind: Kind, detail: impl Into<String>) -> Self {
         let (.., outcome) = kind.describe();
         let (detail, members) = (detail.into(), json!({}));
-        Self { kind, detail, explains_copy: false, outcome, index: None, leader: None, members }
+        Self {
+            kind,
+            detail,
+            refused: None,
+            explains_copy: false,
+            outcome,
+            index: None,
+            leader: None,
+            members,
+        }
     }
 
     pub(super) fn bad_request(detail: impl Into<String>) -> Self {
@@ -180,7 +192,7 @@ impl Problem {
         if self.kind != Kind::RefusedByMachine {
             return self;
         }
-        let refusal = match Rejection::decode(self.detail.as_bytes()) {
+        let refusal = match self.refused.as_deref().and_then(Rejection::decode) {
             Some(Rejection::Refused(refusal)) => refusal,
             Some(Rejection::NoRoom(_)) => return Self { kind: Kind::OverQuota, ..self },
             Some(Rejection::Paused(_)) => return Self { kind: Kind::Paused, ..self },
@@ -274,7 +286,8 @@ impl IntoResponse for Problem {
 
 /// Returns the problem for a command that the state machine refused. It changed nothing.
 pub(super) fn refused_by_machine(index: u64, reason: &[u8]) -> Problem {
-    Problem::new(Kind::RefusedByMachine, String::from_utf8_lossy(reason)).at(index)
+    let problem = Problem::new(Kind::RefusedByMachine, String::from_utf8_lossy(reason));
+    Problem { refused: Some(Bytes::copy_from_slice(reason)), ..problem.at(index) }
 }
 
 /// Returns the problem for a failed command. `forward`: whether this node was allowed to forward

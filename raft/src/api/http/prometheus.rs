@@ -303,7 +303,7 @@ impl Scrape {
         page.count("outrigger_requests_waiting", "Requests that wait, forwarded or not", reports.requests_waiting.outstanding())?;
         page.count("outrigger_backlog_bytes", "Memory for large queries and unread answers", reports.backlog_bytes.load(Ordering::Relaxed))?;
         page.count("outrigger_http_connections", "Open HTTP connections", reports.http_connections.outstanding())?;
-        page.metric("outrigger_http_turned_away", "HTTP connections over the limit, which only serve health checks", &metrics.http_turned_away)
+        page.metric("outrigger_http_turned_away", "Connections over the limit of the HTTP or the etcd port. Those of HTTP still serve health checks", &metrics.http_turned_away)
     }
 
     fn encode_resources(&self, page: &mut Page<'_>) -> fmt::Result {

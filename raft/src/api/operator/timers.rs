@@ -32,8 +32,8 @@ pub(crate) enum Declined {
     )]
     NoTimers,
     #[error(
-        "cannot list the timers: the program's helper file, or its state-machine, is of an earlier \
-         release. It drops a timer or an outcome that fails. Take those of this release, and run \
+        "cannot list the timers: the program's helper file is of an earlier \
+         release. It drops a timer or an outcome that fails. Take that of this release, and run \
          `outrigger upgrade`"
     )]
     Released,

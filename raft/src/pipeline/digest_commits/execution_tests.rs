@@ -110,9 +110,11 @@ fn result_is_kept_if_the_answer_to_its_repetition_is_lost() {
     let own = Command::decode(&command(Kind::Apply, "c".into())).unwrap();
     commit(&mut stage, Command { session: id.session, sequence: id.sequence, ..own }.encode());
     let runs = vec![Run::new(6, CommandResult::Refused("not applied".into()), Bytes::new())];
-    let result =
-        ResultPart::payloads(Index(6), Ran { last_index: 6, runs, aborted_run: None, recorded_changes: None })
-            .remove(0);
+    let result = ResultPart::payloads(
+        Index(6),
+        Ran { last_index: 6, runs, aborted_run: None, recorded_changes: None },
+    )
+    .remove(0);
     let last = LogId::new(Term(1), Index(7));
     stage.take(&Entry { id: last, payload: Payload::Command(result) }, None);
     stage.flush();

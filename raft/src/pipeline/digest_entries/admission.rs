@@ -15,6 +15,7 @@ use crate::pipeline::pending::Waiting;
 use crate::session::{CommandId, checksum};
 
 impl DigestEntries {
+    /// Turns a command into a proposal for the core, or refuses it. Its way goes on in [`Self::run_second_stage`].
     pub(super) fn admit(&mut self, submission: Submission, proposals: &mut Vec<Proposal>) {
         let Submission { kind, session, sequence, acked_below, body, caller, timeout_ticks, reply } =
             submission;

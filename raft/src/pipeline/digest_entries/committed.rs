@@ -131,7 +131,7 @@ impl DigestEntries {
             self.step(Input::Applied(self.commits.applied()), &mut actions);
         }
         if self.commits.sessions().resolution().is_some() {
-            self.run_once(&mut actions);
+            self.run_commands(&mut actions);
             // The only voter needs no answer to its round, so the second turn can start effects.
             for _ in 0..2 {
                 if leads && (self.commits.has_review_news() || self.controllers.timers.may_start())
@@ -152,7 +152,7 @@ impl DigestEntries {
 
     /// On the leader: lets the program run what lacks a result, and appends the results. They wait for no
     /// tick, and pass the quota and a handover, because their commands are in the log already.
-    fn run_once(&mut self, actions: &mut EntriesActions) {
+    fn run_commands(&mut self, actions: &mut EntriesActions) {
         let raft = core(self.raft.as_ref());
         let leads_in = raft.term_at(self.commits.sessions().last_index());
         let leads_in =

@@ -2,12 +2,13 @@
 //! result entries.
 //!
 //! One batch is under way at a time, so the tables have no other uncommitted state than one transaction.
-//! What arrives meanwhile makes the next batch larger. Nothing here decides whether a result counts:
+//! What arrives meanwhile makes the next batch larger: `process::next_batch` says how long it waits. Nothing here decides whether a result counts:
 //! [the session table](crate::session) does, by how far the leader had seen the log.
 //!
 //! A command that arrives alone runs *early*, while its entry is still on its way to the followers. Its result follows it
 //! in the log of the same term, so the result is committed only if the command is. That needs a command which directly
-//! follows the session table, because only then is it certain that the command is no duplicate.
+//! follows the session table, because only then is it certain that the command is no duplicate. `process::round` lets both entries
+//! share one sync.
 
 use std::collections::VecDeque;
 
@@ -204,7 +205,7 @@ impl Runner {
         })
     }
 
-    /// Takes the answer to the running batch.
+    /// Takes the answer to the running batch. The first stage then appends its result entries, in `run_commands`.
     pub(super) fn answered(&mut self, sessions: &Sessions, ran: Ran, now: u64, timeout_ticks: u64) {
         let State::Running { seen, early_in, .. } = self.state else { return };
         // Between two terms of this node, another leader may have replaced the entry.

@@ -42,6 +42,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 /// Pause after a failed wait for an attempt at an effect. Meanwhile, the reviews at the ticks find its end.
 const AWAIT_PAUSE: Duration = Duration::from_millis(100);
+/// Longest wait for an answer that was sent before the program ended.
+const LAST_ANSWER_WAIT: Duration = Duration::from_secs(10);
 /// Pause after a refusal by the state machine or by this node: an operator must act.
 const REFUSED_PAUSE: Duration = Duration::from_secs(5);
 /// The processes of a node start together. For this time, a missing one is not worth a warning.
@@ -224,19 +226,11 @@ impl Link {
                 "state machine attached"
             );
         }
-        let beside = connections.beside.client.clone();
-        let has_tables = info.can.has_tables;
-        self.known.send_replace(KnownMachine::new(&info, &beside, self.identity.boot));
+        let beside = &connections.beside.client;
+        self.known.send_replace(KnownMachine::new(&info, beside, self.identity.boot));
         self.send(MachineEvent::Attached { attachment, info: Box::new(info) }).await?;
 
-        let events = self.events.clone();
-        tokio::select! {
-            // An answer says more than a ping that has found its program ended.
-            biased;
-            ended = self.run_calls(attachment, connections) => ended,
-            ended = report_attempts(&beside, &events), if has_tables => ended,
-            ended = report_pings(&beside, &events) => ended,
-        }
+        self.run_calls(attachment, connections).await
     }
 
     async fn attach(&self, keeps_tables: bool) -> Result<(Connections, Info), Down> {
@@ -304,12 +298,18 @@ impl Link {
         let can = self.known.borrow().can;
         let clients = [commands.client.clone(), beside.client.clone()];
         let mut calls = Calls::new(clients, self.identity.boot, can, Arc::clone(&self.snapshots));
-        let ended = || Down::Broken("the connection ended".to_owned());
-        loop {
-            let event = tokio::select! {
+        let events = self.events.clone();
+        let mut attempts = pin!(report_attempts(&beside.client, &events));
+        let mut pings = pin!(report_pings(&beside.client, &events));
+        let closed = || Down::Broken("the connection ended".to_owned());
+
+        let down = loop {
+            let result = tokio::select! {
+                // An answer says more than a ping that has found its program ended.
                 biased;
-                Some(result) = calls.in_order.next() => result?,
-                Some(result) = calls.others.next() => result?,
+                // After a failed one, the second stage would take the next answer for this one.
+                Some(result) = calls.in_order.next() => Ok(result?),
+                Some(result) = calls.others.next() => result,
                 call = self.calls.recv() => {
                     let call = call.ok_or(Down::Closed)?;
                     if call.attachment == attachment {
@@ -318,20 +318,39 @@ impl Link {
                     continue;
                 }
                 // These detect a lost connection while no call is running.
-                _ended = &mut commands.closed => return Err(ended()),
-                _ended = &mut beside.closed => return Err(ended()),
+                _ended = &mut commands.closed => Err(closed()),
+                _ended = &mut beside.closed => Err(closed()),
+                Err(down) = &mut attempts, if can.has_tables => Err(down),
+                Err(down) = &mut pings => Err(down),
             };
-            // Only a successful call resets the backoff: a state machine may accept connections and
-            // fail every call.
-            self.backoff.reset();
-            self.has_worked = true;
-            self.known.send_if_modified(|known| {
-                known.follow(&event);
-                // Its readers look by themselves. A change would make `notices` repeat its notices.
-                false
-            });
-            self.send(event).await?;
+            match result {
+                Ok(event) => self.deliver(event).await?,
+                Err(down) => break down,
+            }
+        };
+
+        // The other connection can tell of the program's end before a long answer has arrived. That answer has the aborted
+        // run, without which the same command would end the program again and again.
+        while matches!(down, Down::Ended)
+            && let Ok(Some(Ok(event))) = timeout(LAST_ANSWER_WAIT, calls.in_order.next()).await
+        {
+            self.deliver(event).await?;
         }
+        Err(down)
+    }
+
+    /// Gives an answer to the second stage.
+    async fn deliver(&mut self, event: MachineEvent) -> Result<(), Down> {
+        // Only a successful call resets the backoff: a state machine may accept connections and
+        // fail every call.
+        self.backoff.reset();
+        self.has_worked = true;
+        self.known.send_if_modified(|known| {
+            known.follow(&event);
+            // Its readers look by themselves. A change would make `notices` repeat its notices.
+            false
+        });
+        self.send(event).await
     }
 }
 

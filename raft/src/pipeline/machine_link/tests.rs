@@ -211,6 +211,52 @@ async fn idle_machine_is_reattached_after_a_crash() {
     }
 }
 
+/// Found by review: the two connections keep no order between them.
+#[tokio::test]
+async fn answer_that_is_overtaken_by_the_end_of_its_program_is_not_lost() {
+    use protocol::machine::{
+        Applied, QueryError, StateMachineServiceRequest as Request,
+        StateMachineServiceResponse as Response,
+    };
+    use protocol::wire::{Hello, Service, serve_connection};
+
+    let mut world = World::new(LAST, Disk::Gone).await;
+    let has_ended = Arc::new(tokio::sync::Notify::new());
+    let answer = move |_, request| async move {
+        Ok(match request {
+            Request::Attach { .. } => {
+                let can = contract::Capabilities { has_tables: true, ..Default::default() };
+                Response::Attach(Ok(Info { can, ..Info::default() }))
+            }
+            Request::AttachBeside { .. } => Response::AttachBeside(Ok(())),
+            Request::Ping {} => Response::Ping(true),
+            Request::Read { .. } => {
+                has_ended.notify_one();
+                Response::Read(Err(QueryError::Access(AccessError::Stopping)))
+            }
+            Request::Apply { .. } => {
+                has_ended.notified().await;
+                // The time that a long answer is under way.
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                Response::Apply(Ok(Applied { first_index: 1, ..Applied::default() }))
+            }
+            _ => std::future::pending().await,
+        })
+    };
+    for _ in 0..2 {
+        let mut io = world.listener.accept().await.unwrap();
+        Hello::new(Service::StateMachine, 0, 0, 0).answer(&mut io, |_| Ok(())).await.unwrap();
+        tokio::spawn(serve_connection(io, tarpc::server::serve(answer.clone())));
+    }
+    assert!(matches!(world.next().await, MachineEvent::Attached { .. }));
+
+    world.call(1, MachineTask::Apply { first: Index(1), entries: batch(b"x") }).await;
+    world.call(1, read()).await;
+    let first = world.next().await;
+    assert!(matches!(first, MachineEvent::Applied(_)), "{first:?}");
+    world.detached().await;
+}
+
 #[tokio::test]
 async fn process_answers_pings_while_its_machine_is_busy() {
     let mut world = World::new(LAST, Disk::Gone).await;

@@ -28,7 +28,7 @@ impl<L: Launcher> DryRun for WithTables<L> {
     }
 
     fn replay_workflows(&self, so_far: ReplayCheck) -> Result<ReplayCheck, MachineError> {
-        self.tables.go_on_proving(&self.program, so_far)
+        self.tables.continue_replay_check(&self.program, so_far)
     }
 
     /// None of the functions of the program runs.

@@ -363,7 +363,7 @@ impl<'a, M: RunMode> Step<'a, M> {
             return Ok(refusal(why).into_result());
         }
         let sql = &self.tables.sql;
-        sql.order("SAVEPOINT run")?;
+        sql.execute_own("SAVEPOINT run")?;
         sql.journal.borrow_mut().iter_mut().for_each(Journal::begin_run);
         sql.guard().enter((self.index, self.time_ms), caller, Some(Secret::default()));
         let refusal = match edits::execute(sql, edit, false) {
@@ -372,7 +372,7 @@ impl<'a, M: RunMode> Step<'a, M> {
                 if let Some(journal) = sql.journal.borrow_mut().as_mut() {
                     journal.note_edit(edit, &result, &sql.guard(), tables);
                 }
-                sql.order("RELEASE run")?;
+                sql.execute_own("RELEASE run")?;
                 return Ok(CommandResult::Done(result.into()));
             }
             Err(Failure::Machine(error)) => return Err(error.into()),
@@ -531,7 +531,7 @@ impl<'a, M: RunMode> Step<'a, M> {
         let Tables { sql, cluster, limit, storage, .. } = &*self.tables;
         // Outside of a transaction, the release of this savepoint would commit the run.
         assert!(!sql.db.is_autocommit(), "{} runs within the transaction of its batch", run.name);
-        sql.order("SAVEPOINT run")?;
+        sql.execute_own("SAVEPOINT run")?;
         sql.journal.borrow_mut().iter_mut().for_each(Journal::begin_run);
         let mut answers = Answers::new(sql, run, *cluster, *limit);
         answers.number = self.number;
@@ -563,7 +563,7 @@ impl<'a, M: RunMode> Step<'a, M> {
         if has_planned {
             *self.plans = Plans { wake_at_ms: work::next_due(sql)?, have_changed: true };
         }
-        sql.order("RELEASE run")?;
+        sql.execute_own("RELEASE run")?;
         Ok(end)
     }
 }

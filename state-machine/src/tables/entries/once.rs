@@ -154,7 +154,7 @@ impl Once<'_> {
         assert!(tables.sql.db.is_autocommit(), "an earlier run is still open");
 
         tables.follow_level();
-        tables.sql.order("BEGIN IMMEDIATE")?;
+        tables.sql.execute_own("BEGIN IMMEDIATE")?;
         if self.options.free_bytes.is_some() {
             disk::limit_growth(&tables.sql.db, self.options.free_bytes)?;
         }
@@ -218,13 +218,14 @@ impl Once<'_> {
 
     /// A version whose workflows do not fit is like one whose migrations fail: the cluster goes back.
     fn prove(&mut self, tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
-        let reason = match tables.prove_at_switch(self.options.rules, (index, time_ms)) {
+        let reason = match tables.check_replays_at_switch(self.options.rules, (index, time_ms)) {
             Ok(None) => return Ok(()),
             Ok(Some(unfit)) => unfit,
             Err(Unproven::Tables(error)) => return Err(error.into()),
             Err(broken @ Unproven::Program(..)) => {
                 let reason = self.broken.insert(broken.to_string());
                 if self.options.given_up.iter().all(|it| it.entry != index) {
+                    // Logs of earlier releases have this name for the replay check.
                     return Err(aborted_run(index, Some("the proof"), Cause::Machine, reason));
                 }
                 reason.clone()
@@ -238,7 +239,7 @@ impl Once<'_> {
     fn begin_again(&self, sql: &Sql, run: &Run<'_>) -> Result<(), Stop> {
         let repeat = || {
             sql.note_schema()?;
-            sql.order("BEGIN IMMEDIATE")?;
+            sql.execute_own("BEGIN IMMEDIATE")?;
             for (index, writes) in &self.done.writes {
                 repeat::execute(sql, *index, &repeat::decode(*index, writes)?, false)?;
             }
@@ -313,8 +314,8 @@ impl RunMode for Once<'_> {
         if sql.db.is_autocommit() {
             return self.begin_again(sql, run);
         }
-        sql.order("ROLLBACK TO run")?;
-        Ok(sql.order("RELEASE run")?)
+        sql.execute_own("ROLLBACK TO run")?;
+        Ok(sql.execute_own("RELEASE run")?)
     }
 
     fn may_fire_more(&self, tables: &Tables) -> bool {

@@ -52,7 +52,7 @@ struct Change {
 
 impl Start {
     pub(super) fn here(sql: &Sql) -> Result<Self> {
-        sql.order("SAVEPOINT deeds")?;
+        sql.execute_own("SAVEPOINT deeds")?;
         let journal = sql.journal.borrow();
         Ok(Self { statements: journal.as_ref().map_or(0, |it| it.writes.statements.len()) })
     }
@@ -83,7 +83,7 @@ impl Start {
         index: u64,
         writes: &Writes,
     ) -> Result<RecordedChanges, Unrepeated> {
-        sql.order("ROLLBACK TO deeds")?;
+        sql.execute_own("ROLLBACK TO deeds")?;
         let statements = writes.statements[self.statements..].to_vec();
         let of_levels = Writes { migrations: Vec::new(), statements: Vec::new(), ..writes.clone() };
         repeat::execute(sql, index, &of_levels, true)?;

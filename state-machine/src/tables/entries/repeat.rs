@@ -75,6 +75,7 @@ impl Changes {
         self.has_planned |= writes.statements.iter().any(|it| it.is_own);
         self.effects += writes.statements.iter().map(work::effects_added_by).sum::<i64>();
         self.has_edited |= writes.statements.iter().any(|it| it.edit.is_some());
+        // The log has only the text of a statement. All releases have written the node's own with these beginnings.
         let has = |start| writes.statements.iter().any(|it| it.is_own && it.sql.starts_with(start));
         let has_paused =
             has("UPDATE outrigger_versions ") || has("INSERT INTO outrigger_versions ");
@@ -162,7 +163,7 @@ impl Tables {
                 if is_open {
                     self.undo()?;
                 }
-                self.sql.order("BEGIN IMMEDIATE")?;
+                self.sql.execute_own("BEGIN IMMEDIATE")?;
                 let mut changes = Changes::default();
                 for EntryWrites { index, writes, may_differ } in &repetition.writes {
                     let writes = decode(*index, writes)?;
@@ -193,7 +194,7 @@ impl Tables {
         if self.replay_checks.is_other_version {
             self.replay_checks.look(sql)?;
         }
-        sql.order("COMMIT")?;
+        sql.execute_own("COMMIT")?;
         if changes.has_migrated && self.time_ms > 0 {
             self.storage.wants_snapshot.set(true);
         }

@@ -88,7 +88,7 @@ impl ReplayChecks {
 
 impl Tables {
     /// Goes on with the replay check of a trial, for a while.
-    pub(crate) fn go_on_proving(
+    pub(crate) fn continue_replay_check(
         &self,
         rules: &dyn Rules,
         mut replay_check: ReplayCheck,
@@ -102,7 +102,7 @@ impl Tables {
     }
 
     /// Returns why the running version must not run an entry. Otherwise that entry notes it as proven.
-    pub(crate) fn prove_at_switch(
+    pub(crate) fn check_replays_at_switch(
         &self,
         rules: &dyn Rules,
         (index, time_ms): (u64, u64),

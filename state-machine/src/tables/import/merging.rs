@@ -131,7 +131,7 @@ fn try_to_write(
         };
         all.iter().try_for_each(settle).of_node()?;
     }
-    sql.order("SAVEPOINT merge").of_node()?;
+    sql.execute_own("SAVEPOINT merge").of_node()?;
     let mut refused = Vec::new();
     for (staged, refusal) in all.iter().zip(refusals) {
         refused.push(staged.write_rows(sql, refusal)?);

@@ -166,7 +166,7 @@ fn drop_stage(sql: &Sql) -> rusqlite::Result<()> {
         let drop = |it: &String| sql.db.execute_batch(&format!("DROP TABLE {}", quoted(it)));
         sql.texts(all)?.iter().try_for_each(drop)
     })??;
-    sql.order("DELETE FROM outrigger_pieces")
+    sql.execute_own("DELETE FROM outrigger_pieces")
 }
 
 /// Calls `work` while a setting of the connection has this value.
@@ -196,7 +196,7 @@ fn add_rows(sql: &Sql, plan: &Plan, number: usize, last: &[u8]) -> Result<(), Fa
     let pieces = || -> rusqlite::Result<Vec<Vec<u8>>> {
         let mut select = sql.own("SELECT bytes FROM outrigger_pieces ORDER BY rowid")?;
         let pieces = select.query_map([], |row| row.get(0))?.collect();
-        sql.order("DELETE FROM outrigger_pieces").and(pieces)
+        sql.execute_own("DELETE FROM outrigger_pieces").and(pieces)
     };
     let mut bytes = pieces().of_node()?.concat();
     bytes.extend_from_slice(last);

@@ -130,7 +130,7 @@ impl Tables {
         entries: &[Entry],
         ended: &mut Ended,
     ) -> Result<Vec<CommandResult>, Stop> {
-        self.sql.order("BEGIN IMMEDIATE")?;
+        self.sql.execute_own("BEGIN IMMEDIATE")?;
         let migrated_at = self.migrate(entries).map_err(Stop::Fault)?;
         let (mut last, mut time_ms, mut plans) =
             (self.applied, self.time_ms, Plans::of(&self.agenda));
@@ -151,7 +151,7 @@ impl Tables {
         store_position(&self.sql, last, time_ms)?;
         let effects =
             if plans.have_changed { work::count_effects(&self.sql)? } else { self.agenda.effects };
-        self.sql.order("COMMIT")?;
+        self.sql.execute_own("COMMIT")?;
         if !new_traces.is_empty() {
             // No journal has noted the tables.
             self.database().announcer.everything();
@@ -212,8 +212,8 @@ impl RunMode for Ended {
             self.0.insert((run.index, place), end.clone());
             return Err(Stop::Again);
         }
-        sql.order("ROLLBACK TO run")?;
-        Ok(sql.order("RELEASE run")?)
+        sql.execute_own("ROLLBACK TO run")?;
+        Ok(sql.execute_own("RELEASE run")?)
     }
 
     fn note_failed(

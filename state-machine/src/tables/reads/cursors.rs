@@ -112,7 +112,7 @@ impl Writer {
         let read = self.database.connect(None).map_err(Failure::Machine).and_then(|sql| {
             sql.guard().time_ms = time_ms;
             sql.guard().secret = Some(Secret::default());
-            sql.order("BEGIN").map_err(Failure::Machine)?;
+            sql.execute_own("BEGIN").map_err(Failure::Machine)?;
             let all = statements_of(script).map_err(rejected)?;
             all.iter().try_for_each(|statement| match self.write_rows(&sql, statement) {
                 Err(Failure::Rejected { mut detail, .. }) => {

@@ -160,7 +160,7 @@ impl Reader {
         let reading = self.database.begin_read(&sql)?;
         let ran = loop {
             let before = *locked(schemas);
-            sql.order("BEGIN")?;
+            sql.execute_own("BEGIN")?;
             let seen =
                 "SELECT entry, (SELECT count(*) FROM outrigger_migrations) FROM outrigger_position";
             let (index, migrations) =

@@ -349,7 +349,7 @@ impl<'a> Pending<'a> {
         check: impl FnOnce() -> Result<(), MachineError>,
     ) -> Result<(), Stop> {
         self.sql.guard().time_ms = time_ms;
-        self.sql.order("BEGIN IMMEDIATE")?;
+        self.sql.execute_own("BEGIN IMMEDIATE")?;
         let outcome = self.apply(Some(LIMIT)).and_then(|()| check().map_err(Stop::Other));
         self.sql.roll_back().and_then(|()| self.sql.note_schema())?;
         outcome

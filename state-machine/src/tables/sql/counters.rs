@@ -39,15 +39,15 @@ impl Sql {
         let shown = if may_ask { self.counters.get() } else { Counters::default() };
         if may_ask {
             // FTS5 writes what it has gathered at the next savepoint, and that would count, too.
-            self.order("SAVEPOINT counters")?;
-            self.order("RELEASE counters")?;
+            self.execute_own("SAVEPOINT counters")?;
+            self.execute_own("RELEASE counters")?;
             self.db
                 .execute_batch("CREATE TEMP TABLE IF NOT EXISTS outrigger_counters (one UNIQUE)")?;
             let insert = "WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ?2) \
                           REPLACE INTO temp.outrigger_counters (rowid, one) SELECT ?1, 1 FROM n";
             self.own(insert)?.execute([shown.last_rowid, shown.changes.cast_signed()])?;
             if shown.changes == 0 {
-                self.order("DELETE FROM temp.outrigger_counters WHERE false")?;
+                self.execute_own("DELETE FROM temp.outrigger_counters WHERE false")?;
             }
         }
         self.same_rowid.rowid.store(self.db.last_insert_rowid(), Relaxed);

@@ -301,7 +301,7 @@ impl Sql {
     }
 
     /// Runs a statement of the node that has no values.
-    pub(super) fn order(&self, text: &'static str) -> rusqlite::Result<()> {
+    pub(super) fn execute_own(&self, text: &'static str) -> rusqlite::Result<()> {
         self.own(text)?.execute([]).map(drop)
     }
 
@@ -338,7 +338,7 @@ impl Sql {
 
     /// Ends the transaction, unless SQLite has done so.
     pub(super) fn roll_back(&self) -> rusqlite::Result<()> {
-        if self.db.is_autocommit() { Ok(()) } else { self.order("ROLLBACK") }
+        if self.db.is_autocommit() { Ok(()) } else { self.execute_own("ROLLBACK") }
     }
 
     /// Runs SQL of a program, by the rules of `mode`.
@@ -584,7 +584,7 @@ impl Sql {
                 && statement.column_count() > 0
             {
                 self.guard().mode = Mode::Node;
-                self.order("SAVEPOINT statement")?;
+                self.execute_own("SAVEPOINT statement")?;
                 (self.guard().mode, has_savepoint) = (mode, true);
             }
             let rows = rows(&mut statement, values)?;
@@ -633,9 +633,9 @@ impl Sql {
             return Ok(());
         }
         if undoes {
-            self.order("ROLLBACK TO statement")?;
+            self.execute_own("ROLLBACK TO statement")?;
         }
-        self.order("RELEASE statement")
+        self.execute_own("RELEASE statement")
     }
 
     pub(super) fn texts(&self, select: &'static str) -> rusqlite::Result<Vec<String>> {

@@ -49,7 +49,7 @@ impl Sql {
         let Some((step, name)) = parse(text) else { return Ok(false) };
         let (Savepoints(open), mut journal) =
             (&mut *self.savepoints.borrow_mut(), self.journal.borrow_mut());
-        let order = |text| self.order(text).map_err(Failure::Machine);
+        let order = |text| self.execute_own(text).map_err(Failure::Machine);
         if guard::is_reserved(name) {
             return Err(rejected(OWN));
         } else if step == Step::Begin {

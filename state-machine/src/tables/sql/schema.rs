@@ -113,7 +113,7 @@ impl Sql {
         let mut insert = self.own("INSERT INTO temp.outrigger_parent VALUES (1)")?;
         insert.execute([])?;
         let has_looked = insert.reset_status(StatementStatus::FullscanStep) > 0;
-        self.order("DELETE FROM temp.outrigger_parent")?;
+        self.execute_own("DELETE FROM temp.outrigger_parent")?;
         Ok(has_looked)
     }
 }

@@ -398,7 +398,7 @@ fn deleted_file_is_damage_also_for_a_list_of_timers() {
     node.tables.database().open_file().unwrap();
     fs::remove_file(node.path(FILE)).unwrap();
     // While a run is open, the list needs a connection of its own.
-    node.tables.sql.order("BEGIN").unwrap();
+    node.tables.sql.execute_own("BEGIN").unwrap();
     let listed = node.tables.timers(&Selection::default());
     assert!(matches!(listed, Err(MachineError::Damaged { .. })), "{listed:?}");
 }

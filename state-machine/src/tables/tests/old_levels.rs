@@ -26,7 +26,7 @@ fn logged(node: &mut Node, head: Writes, write: impl FnOnce(&Sql)) -> Ran {
     node.tables.follow_level();
 
     let sql = &node.tables.sql;
-    sql.order("BEGIN IMMEDIATE").unwrap();
+    sql.execute_own("BEGIN IMMEDIATE").unwrap();
     sql.guard().enter((index, NOON_MS), None, Some(Secret::default()));
     if !head.migrations.is_empty() {
         schema::migrations::repeat(sql, &head.migrations).unwrap();
@@ -115,7 +115,7 @@ fn waiting_work_of_each_old_schema_is_listed_and_proven_without_a_new_entry() {
         tables.visit_work(&mut note).unwrap();
         assert_eq!(kinds, [WorkKind::Effect, WorkKind::Timer]);
 
-        let replay_check = tables.go_on_proving(&Script, ReplayCheck::default()).unwrap();
+        let replay_check = tables.continue_replay_check(&Script, ReplayCheck::default()).unwrap();
         assert_eq!((replay_check.count, replay_check.first_unfit), (1, None));
         assert!(!tables.sql.has_present_schema());
     }

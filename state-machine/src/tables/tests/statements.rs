@@ -114,8 +114,11 @@ struct Catching;
 impl Rules for Catching {
     fn run(&self, run: &Run<'_>, deadline: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
         Script.run(run, deadline, &mut |ask| {
-            let answer = reply(ask);
-            if answer.starts_with(br#""error""#) { br#""value":null"#.to_vec() } else { answer }
+            let mut answer = reply(ask);
+            if std::mem::take(&mut answer.is_error) {
+                answer.members = br#""value":null"#.to_vec();
+            }
+            answer
         })
     }
 }

@@ -98,7 +98,7 @@ impl<R: BufRead, W: Write> Test<R, W> {
                 }
                 let error = error_reply("SqlError", &Broken::TooLong.to_string());
                 let members = said.answer(Instant::now() + LIMIT, &mut |_| error.clone());
-                self.write(&members.unwrap_or(error))?;
+                self.write(&members.unwrap_or(error.members))?;
                 continue;
             }
             let remarks = Remarks { refusal_data: said.data.take(), ..Remarks::default() };
@@ -141,7 +141,9 @@ impl Simulation<'_> {
                 let ran = test_connection::run(&self.tables.sql, &text, &values, self.time_ms);
                 let members = match ran {
                     Ok(members) => members,
-                    Err(Failure::Rejected { kind, detail, .. }) => error_reply(kind, &detail),
+                    Err(Failure::Rejected { kind, detail, .. }) => {
+                        error_reply(kind, &detail).members
+                    }
                     Err(Failure::TimeIsOver) => {
                         return Err(failed("the statement was interrupted"));
                     }

@@ -67,8 +67,9 @@ impl Rules for Script {
         for statement in &all {
             let ask: Box<RawValue> = to_raw_value(&json!({ "sql": statement, "amounts": true }))
                 .expect("strings can be encoded");
-            let answer: Value = serde_json::from_slice(&[b"{", &reply(&ask)[..], b"}"].concat())
-                .unwrap_or_default();
+            let answer: Value =
+                serde_json::from_slice(&[b"{", &reply(&ask).members[..], b"}"].concat())
+                    .unwrap_or_default();
             if let [Some(kind), Some(detail)] =
                 ["kind", "detail"].map(|it| answer["error"][it].as_str())
             {
@@ -91,7 +92,7 @@ impl Rules for Script {
 /// the transaction. The guard has the entry.
 pub(crate) fn execute(sql: &Sql, edit: &Edit, repeats: bool) -> Result<String, Failure> {
     // Also where nothing can fail: at a savepoint, a search writes what it has gathered, which a change of the schema would lose.
-    sql.order("SAVEPOINT edit").of_node()?;
+    sql.execute_own("SAVEPOINT edit").of_node()?;
     // The constraints of a table need the functions that a command has.
     let outcome = sql.guarded(Mode::Command, |_| Ok(())).and_then(|()| match edit {
         Edit::Import { id, number, step } => import::take_step(sql, (*id, *number, step), repeats),

@@ -38,5 +38,5 @@ pub(crate) fn forget_texts(sql: &Sql) -> Result<()> {
     if !sql.has_present_schema() {
         return Ok(());
     }
-    sql.order("UPDATE outrigger_given_up SET args = '{}', error = '(purged)'")
+    sql.execute_own("UPDATE outrigger_given_up SET args = '{}', error = '(purged)'")
 }

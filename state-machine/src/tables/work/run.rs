@@ -46,8 +46,16 @@ pub(crate) trait Rules {
     fn run(&self, run: &Run<'_>, deadline: Instant, reply: &mut Reply<'_>) -> Result<End, Broken>;
 }
 
-/// Takes a request of the program. Returns the members of a JSON object, without braces.
-pub(crate) type Reply<'a> = dyn FnMut(&RawValue) -> Vec<u8> + 'a;
+/// Takes a request of the program, and carries it out.
+pub(crate) type Reply<'a> = dyn FnMut(&RawValue) -> Replied + 'a;
+
+/// The answer to a request of the program.
+#[derive(Clone, Debug)]
+pub(crate) struct Replied {
+    /// Of a JSON object, without braces.
+    pub(crate) members: Vec<u8>,
+    pub(crate) is_error: bool,
+}
 
 /// The program cannot be used any more.
 #[derive(Debug, thiserror::Error)]
@@ -231,7 +239,7 @@ impl Said {
                     ((members, _), _) => return Ok(members),
                 }
             }
-            Self { ask: Some(ask), .. } => return Ok(reply(&ask)),
+            Self { ask: Some(ask), .. } => return Ok(reply(&ask).members),
             Self { value: Some(value), .. } => end_with(value),
             Self { .. } => {
                 End::Failed("its answer has none of ask, value, refused and error".to_owned())
@@ -246,9 +254,9 @@ fn answer_list(asks: &[&RawValue], deadline: Instant, reply: &mut Reply<'_>) -> 
     while let Some(ask) = asks.get(done).filter(|_| members.len() < LIST_BYTES) {
         let answer = reply(ask);
         members.extend_from_slice(if done == 0 { b"{" } else { b",{" });
-        members.extend_from_slice(&answer);
+        members.extend_from_slice(&answer.members);
         members.push(b'}');
-        if answer.starts_with(br#""error""#) {
+        if answer.is_error {
             break;
         }
         done += 1;
@@ -265,7 +273,7 @@ pub(crate) struct OneRequest;
 
 impl Rules for OneRequest {
     fn run(&self, run: &Run<'_>, _: Instant, reply: &mut Reply<'_>) -> Result<End, Broken> {
-        let reply = [b"{", &reply(run.args)[..], b"}"].concat();
+        let reply = [b"{", &reply(run.args).members[..], b"}"].concat();
         let read: serde_json::Value = serde_json::from_slice(&reply).unwrap_or_default();
         Ok(match ["kind", "detail"].map(|name| read["error"][name].as_str()) {
             [Some(kind), Some(detail)] => End::Refused(Refusal::new(kind, detail)),
@@ -339,8 +347,9 @@ pub(crate) enum Ran {
     Broken(Broken),
 }
 
-pub(crate) fn error_reply(kind: &str, detail: &str) -> Vec<u8> {
-    format!(r#""error":{}"#, json!({"kind": kind, "detail": detail})).into()
+pub(crate) fn error_reply(kind: &str, detail: &str) -> Replied {
+    let members = format!(r#""error":{}"#, json!({"kind": kind, "detail": detail})).into();
+    Replied { members, is_error: true }
 }
 
 /// Whether the node has refused a run, although its program has not meant that.
@@ -441,7 +450,7 @@ impl<'a> Answers<'a> {
         }
     }
 
-    fn reply(&mut self, ask: &RawValue) -> Vec<u8> {
+    fn reply(&mut self, ask: &RawValue) -> Replied {
         let error = error_reply;
         let refused = |kind, detail| Some(Ok(Ran::Ended(End::Refused(Refusal::new(kind, detail)))));
         let failed = |why| Some(Ok(Ran::Ended(End::Failed(why))));
@@ -463,7 +472,7 @@ impl<'a> Answers<'a> {
                     );
                     self.ended = failed(why);
                 }
-                Ok(Ok(answer)) => return answer,
+                Ok(Ok(members)) => return Replied { members, is_error: false },
                 // OR ROLLBACK, and RAISE(ROLLBACK) in a trigger, leave nothing that the program could go on with.
                 Ok(Err(Failure::Rejected { kind, detail, .. })) if self.sql.db.is_autocommit() => {
                     self.ended = refused(kind, detail);
