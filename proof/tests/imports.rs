@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 const LAYERS: [(&str, &str); 9] = [
     (
         "protocol",
-        "hex large_file level release shortage spelling system task text_file warning_throttle worded keys token=wire \
-         member etcd=kv client=compat=internal=machine settings lib",
+        "backoff hex large_file level release shortage spelling system task text_file warning_throttle worded keys token=wire \
+         member etcd=kv client=compat=internal=machine=tables settings lib",
     ),
     (
         "raft",
-        "consensus old_levels sorted_queue wal command session shown snapshots membership backoff chores fatal intake activity decisions \
-         counters reports control checks pipeline peer archive api offline settings process lib main",
+        "consensus old_levels sorted_queue wal command session shown snapshots membership chores fatal intake observe \
+         control checks pipeline peer archive api offline settings process lib main",
     ),
     (
         "member",
@@ -23,7 +23,7 @@ const LAYERS: [(&str, &str); 9] = [
     ),
     (
         "client",
-        "backoff endpoint_selector error options quarantine session link retry_rules connections \
+        "endpoint_selector error options quarantine session link retry_rules connections \
          retry renewal client operation kv changes recent endpoints bench lib command main",
     ),
     ("state-machine", "os machine kv server tables programs daemon test_support lib main"),

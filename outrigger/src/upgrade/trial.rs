@@ -15,8 +15,8 @@ use protocol::machine::timers::{Listing, Selection};
 use protocol::machine::versions::{Version, VersionServiceClient};
 use protocol::machine::{
     self as contract, Apply, Attach, AttachError, BeginRestore, BeginSnapshot, Capabilities,
-    CommandResult, FinishRestore, Info, MAX_CHUNK_BYTES, ReadSnapshot, Reads, Restoring,
-    StateMachineServiceClient, WriteRestore,
+    CommandResult, FinishRestore, Info, MAX_CHUNK_BYTES, QueryError, ReadSnapshot, Reads,
+    Restoring, StateMachineServiceClient, WriteRestore,
 };
 use protocol::tables::execution::{Ran, Repetition, Run, RunRequest};
 use protocol::tables::functions::Functions;
@@ -316,8 +316,12 @@ impl Trial {
     }
 
     async fn read(&self, request: Reads) -> Result<CommandResult> {
-        let results = self.call(self.machine.client.read(within(APPLY_LIMIT), request)).await;
-        results?.pop().context("no answer")
+        let answer = self.machine.client.read(within(APPLY_LIMIT), request).await;
+        // Tables without their program, or before their migrations, are no failure of the trial.
+        if let Ok(Err(QueryError::Unavailable { reason })) = answer {
+            return Ok(CommandResult::Refused(reason.into()));
+        }
+        self.call(std::future::ready(answer)).await?.pop().context("no answer")
     }
 
     fn attach_request(&self) -> Attach {

@@ -69,7 +69,10 @@ impl<'de> Deserializer<'de> for &mut Sampler {
         deserialize_seq() => visitor.visit_seq(Elements(self, 1));
         deserialize_map() => visitor.visit_map(Elements(self, 1));
         deserialize_tuple(count: usize) => visitor.visit_seq(Elements(self, count));
-        deserialize_newtype_struct(_: &str) => visitor.visit_newtype_struct(self);
+        deserialize_newtype_struct(name: &str) => match name {
+            "JsonText" => visitor.visit_newtype_struct(StrDeserializer::new("{}")),
+            _ => visitor.visit_newtype_struct(self),
+        };
         deserialize_tuple_struct(_: &str, count: usize) => self.deserialize_tuple(count, visitor);
         deserialize_struct(_: &str, fields: Names) => self.deserialize_tuple(fields.len(), visitor);
         deserialize_enum(_: &str, variants: Names) => {

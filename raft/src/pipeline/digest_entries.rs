@@ -224,7 +224,7 @@ impl DigestEntries {
 
     /// Whether callers wait here, or this node leads and has results to mark, a successor, or a copy under repair.
     fn is_needed(&self) -> bool {
-        let waiting = self.commands_waiting.outstanding() + self.commits.waiting_reads();
+        let waiting = self.commands_waiting.outstanding() + self.commits.workload().reads;
         let status = self.raft().status();
         let leads = status.role == RoleName::Leader;
         let successor = || self.autopilot.successor(&status, &self.unfit_to_lead(&status), None);

@@ -194,7 +194,10 @@ impl Node {
         let mut reader = Reader::new(Arc::clone(self.tables.database()), 0);
         let program: (&dyn Rules, _) = (&Script, &*self.tables.declaration);
         let query = TablesQuery::new(query.to_owned(), self.time_ms);
-        text(&reader.answer(program, &query, Instant::now()).unwrap().unwrap())
+        match reader.answer(program, &query, Instant::now()).unwrap() {
+            Ok(result) => text(&result),
+            Err(reason) => reason.to_string(),
+        }
     }
 
     fn values(&self) -> String {

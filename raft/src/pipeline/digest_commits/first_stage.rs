@@ -9,7 +9,18 @@ use crate::pipeline::execution::Execution;
 use crate::pipeline::pending::LEADERSHIP_MOVED;
 use crate::session::Sessions;
 
-/// What the copy of this node means for giving up the leadership.
+/// What this stage is occupied with.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::pipeline) struct Workload {
+    /// Number of reads whose callers wait.
+    pub(in crate::pipeline) reads: usize,
+    /// Effects have news, so their controller should not wait for its tick.
+    pub(in crate::pipeline) has_review_news: bool,
+    /// This node still has the indexes of the cluster that it has loaded.
+    pub(in crate::pipeline) is_loading: bool,
+}
+
+/// The state of this node's copy, as far as a change of the leader or of the program depends on it.
 #[derive(Clone, Copy, Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(in crate::pipeline) struct Standing {
@@ -25,6 +36,8 @@ pub(in crate::pipeline) struct Standing {
     pub(in crate::pipeline) awaits_mark: bool,
     /// A comparison would take too long for a transfer to wait for it.
     pub(in crate::pipeline) is_comparison_costly: bool,
+    /// Whether its tables can follow the log without their program. `None` before results begin.
+    pub(in crate::pipeline) only_repeats: Option<bool>,
 }
 
 impl DigestCommits {
@@ -85,24 +98,12 @@ impl DigestCommits {
         &self.execution
     }
 
-    /// Number of reads whose callers wait.
-    pub(in crate::pipeline) fn waiting_reads(&self) -> usize {
-        self.reads.waiting()
-    }
-
-    /// Whether this node still has the indexes of the cluster that it has loaded.
-    pub(in crate::pipeline) fn is_loading(&self) -> bool {
-        self.is_loading
-    }
-
-    /// Whether the tables can follow the log without their program. `None` before results begin.
-    pub(in crate::pipeline) fn only_repeats(&self) -> Option<bool> {
-        self.sessions.resolution().map(|_| self.switching.only_repeats(&self.sessions))
-    }
-
-    /// Whether effects have news, so that their controller should not wait for its tick.
-    pub(in crate::pipeline) fn has_review_news(&self) -> bool {
-        self.reviews.has_news
+    pub(in crate::pipeline) fn workload(&self) -> Workload {
+        Workload {
+            reads: self.reads.waiting(),
+            has_review_news: self.reviews.has_news,
+            is_loading: self.is_loading,
+        }
     }
 
     /// Returns the queues in the newest report, and whether an attempt at an effect has ended.
@@ -119,6 +120,10 @@ impl DigestCommits {
             has_results_to_mark: results.has_some_to_mark(&view),
             awaits_mark: results.awaits_mark(&view),
             is_comparison_costly: self.checks.checksums.is_costly(),
+            only_repeats: self
+                .sessions
+                .resolution()
+                .map(|_| self.switching.only_repeats(&self.sessions)),
         }
     }
 

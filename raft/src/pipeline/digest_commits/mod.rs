@@ -426,11 +426,9 @@ impl DigestCommits {
     }
 
     pub(super) fn can_answer_reads(&self) -> bool {
-        self.is_attached() && !self.health.is_broken() && self.may_show_state()
-    }
-
-    fn may_show_state(&self) -> bool {
-        self.checks.results.may_show_state(&self.view())
+        self.is_attached()
+            && !self.health.is_broken()
+            && self.checks.results.may_show_state(&self.view())
     }
 
     /// Returns the entry that breaks the state machine each time, if it was never applied.
@@ -455,7 +453,8 @@ impl DigestCommits {
                 waiting.answer(Ok((index, Outcome::Done(Bytes::new()))));
             }
             CallerAnswer::ResultOf(source)
-                if source.first <= self.applied.index && self.may_show_state() =>
+                if source.first <= self.applied.index
+                    && self.checks.results.may_show_state(&self.view()) =>
             {
                 waiting.answer(Ok((source.first, self.sessions.outcome_of(source))));
             }
@@ -510,7 +509,7 @@ impl DigestCommits {
         if self.reads.waiting() == 0 {
             return;
         }
-        if self.is_attached() && !self.may_show_state() {
+        if self.is_attached() && !self.checks.results.may_show_state(&self.view()) {
             return self.other_leader.into_iter().for_each(|leader| self.reads.redirect(leader));
         }
         let has_time = self.can.has_agenda && self.can.has_user_code();

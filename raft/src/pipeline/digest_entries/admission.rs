@@ -139,7 +139,7 @@ impl DigestEntries {
 
     fn may_have_pauses(&self) -> bool {
         // A pause is an event with the present time. It would fire the timers of the past that this node loads.
-        if self.commits.is_loading()
+        if self.commits.workload().is_loading
             && Capabilities::of_type(self.commits.sessions().machine()).has_user_code()
         {
             return false;

@@ -134,7 +134,9 @@ impl DigestEntries {
             self.run_commands(&mut actions);
             // The only voter needs no answer to its round, so the second turn can start effects.
             for _ in 0..2 {
-                if leads && (self.commits.has_review_news() || self.controllers.timers.may_start())
+                if leads
+                    && (self.commits.workload().has_review_news
+                        || self.controllers.timers.may_start())
                 {
                     self.run_controllers(crate::control::Turn::Effects, &mut actions);
                 }

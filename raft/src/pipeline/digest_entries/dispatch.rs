@@ -140,7 +140,9 @@ impl DigestEntries {
             }
             EntriesEvent::FinishEffects(caller) => self.controllers.timers.finish_effects(caller),
             EntriesEvent::DoubtNoted => self.commits.handle(CommitsEvent::DoubtNoted),
-            EntriesEvent::AskOnlyRepeats(reply) => _ = reply.send(self.commits.only_repeats()),
+            EntriesEvent::AskOnlyRepeats(reply) => {
+                _ = reply.send(self.commits.standing().only_repeats);
+            }
             EntriesEvent::Brakes(reply) => {
                 let sessions = self.commits.sessions();
                 let brakes = sessions.resolution().map_or_default(|it| it.brakes.clone());

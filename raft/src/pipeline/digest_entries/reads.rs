@@ -37,7 +37,7 @@ impl DigestEntries {
         if self.handover.is_draining || self.is_refused() {
             return Some(StageError::NotLeader { leader: self.other_leader() });
         }
-        let waiting = self.commits.waiting_reads() + self.read_groups.new.len();
+        let waiting = self.commits.workload().reads + self.read_groups.new.len();
         (waiting >= MAX_WAITING_CALLERS).then(|| QueryError::Busy.into())
     }
 

@@ -213,6 +213,7 @@ async fn idle_machine_is_reattached_after_a_crash() {
 
 /// Found by review: the two connections keep no order between them.
 #[tokio::test]
+#[allow(clippy::wildcard_enum_match_arm, reason = "the mock answers no other call")]
 async fn answer_that_is_overtaken_by_the_end_of_its_program_is_not_lost() {
     use protocol::machine::{
         Applied, QueryError, StateMachineServiceRequest as Request,

@@ -185,7 +185,7 @@ mod tests {
         let (start, mut failures) = (Instant::now(), Failures::default());
         assert_eq!(failures.waits(start), None);
         failures.add(start, None, "it ended");
-        assert_eq!(failures.waits(start).unwrap(), "it ended. The program restarts within 3 s");
+        assert_eq!(failures.waits(start).unwrap(), "it ended");
         assert_eq!(failures.waits(start + FIRST_PAUSE), None);
     }
 

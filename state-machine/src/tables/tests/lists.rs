@@ -1,6 +1,7 @@
 //! Several requests in one message of the program.
 
 use super::*;
+use crate::tables::work::Replied;
 
 /// Plays a node whose reply to a request is its text. Returns the reply or the end, and how many requests it has seen.
 fn answer(message: &Value) -> (Result<Value, End>, usize) {
@@ -13,7 +14,8 @@ fn answer_until(deadline: Instant, message: &Value) -> (Result<Value, End>, usiz
     let members = said.answer(deadline, &mut |ask| {
         count += 1;
         let text = ask.get();
-        text.as_bytes()[1..text.len() - 1].to_vec()
+        let members = text.as_bytes()[1..text.len() - 1].to_vec();
+        Replied { members, is_error: text.contains("error") }
     });
     (members.map(|it| serde_json::from_slice(&[b"{", &it[..], b"}"].concat()).unwrap()), count)
 }

@@ -39,6 +39,8 @@ use rusqlite::{OptionalExtension, Result, Row, params};
 use serde_json::json;
 use serde_json::value::RawValue;
 
+#[cfg(test)]
+pub(super) use self::run::Replied;
 pub(super) use self::run::{Answers, Kind, Ran, error_reply, is_mistake, seed, too_slow};
 pub(crate) use self::run::{
     Broken, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run, Said,
