@@ -52,7 +52,7 @@ use crate::machine::hosted::{AnyMachine, Hosted};
 use crate::machine::register::Register;
 use crate::os::files::replace_file;
 use crate::programs::any::any_program;
-use crate::programs::subprocess::process::CommandLine;
+use crate::programs::subprocess::CommandLine;
 use crate::programs::subprocess::socket::SocketLauncher;
 use crate::programs::with_tables::Setup;
 use crate::server::host::Host;

@@ -3,8 +3,10 @@
 use std::ffi::OsString;
 use std::time::Instant;
 
+use super::child::CommandLine;
 use super::error::ProgramError;
 use super::message::Encoding;
+use super::process::Process;
 use super::running::Conversation;
 
 /// Starts programs. Simulations start scripted ones.
@@ -31,5 +33,17 @@ pub trait Launcher: Send + 'static {
     /// Current time.
     fn now(&self) -> Instant {
         Instant::now()
+    }
+}
+
+impl Launcher for CommandLine {
+    type Running = Process;
+
+    fn launch(&mut self) -> Result<Process, ProgramError> {
+        Process::start(self.start(None)?)
+    }
+
+    fn set_command(&mut self, command: Vec<OsString>) {
+        self.command = command;
     }
 }

@@ -56,6 +56,7 @@ pub(crate) mod starts;
 mod stderr;
 mod usage;
 
+pub use child::CommandLine;
 pub(crate) use child::PROGRAM_VARIABLE;
 pub use error::ProgramError;
 pub(crate) use instance::{Instance, Open, not_running};
@@ -63,7 +64,6 @@ pub use launcher::Launcher;
 pub(crate) use message::Request;
 pub use message::{Answer, Message};
 pub use performer::Performer;
-pub use process::CommandLine;
 pub use running::Conversation;
 pub use socket::{SOCKET_VARIABLE, SocketLauncher};
 

@@ -9,7 +9,6 @@
 //! A thread reads the answers, so neither side can block the other with full buffers. But a program
 //! with tables answers once for each statement, and never late. After its `hello`, this thread reads.
 
-use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, BufReader, IoSlice, Write};
 use std::iter;
@@ -24,11 +23,9 @@ use rustix::net::{Shutdown, shutdown};
 use tracing::warn;
 
 use super::child::ChildProcess;
-pub use super::child::CommandLine;
 use super::error::ProgramError;
 use super::frame;
 use super::late::Late;
-use super::launcher::Launcher;
 use super::limits::{CHECK_INTERVAL, START_FACTOR};
 use super::lines::{Heard, Lines, READ_BUFFER_BYTES};
 use super::message::{Answer, Message};
@@ -41,18 +38,6 @@ use super::stderr::LastError;
 const QUEUED_ANSWERS: usize = 16;
 /// Requests whose time depends on the size of the state. Progress extends their deadline.
 const STATE_REQUESTS: [&str; 4] = ["hello", "restore", "snapshot", "sync"];
-
-impl Launcher for CommandLine {
-    type Running = Process;
-
-    fn launch(&mut self) -> Result<Process, ProgramError> {
-        Process::start(self.start(None)?)
-    }
-
-    fn set_command(&mut self, command: Vec<OsString>) {
-        self.command = command;
-    }
-}
 
 /// A running program.
 #[derive(Debug)]
