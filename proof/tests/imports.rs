@@ -42,7 +42,7 @@ const ROOMS_OF_API: &str = "client_access connection_limits inbound identity lim
 
 /// The rooms of `state-machine/src/tables`, from the ground to the top.
 const ROOMS_OF_TABLES: &str =
-    "sql import schema work reads storage entries=old_levels tools sources";
+    "sql import schema work reads storage old_levels entries tools sources";
 
 /// The rooms of the other folders in `state-machine/src`, from the ground to the top.
 const ROOMS_OF_STATE_MACHINE: [(&str, &str); 3] = [

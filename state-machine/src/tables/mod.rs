@@ -8,8 +8,7 @@
 //!            the log ─▶ repeat ─────────────────────▲
 //! ```
 //!
-//! The code has ten rooms. A room imports only from the rooms below it, except that `entries` and `old_levels`
-//! see each other. The `mod.rs` of a room lists its files.
+//! The code has ten rooms. A room imports only from the rooms below it. The `mod.rs` of a room lists its files.
 //!
 //! | room | content |
 //! |---|---|
@@ -40,8 +39,8 @@ mod tools;
 mod work;
 
 pub use self::entries::note_trial;
+pub(crate) use self::entries::{Fault, has_time};
 pub(crate) use self::entries::{RunOptions, Tables};
-pub(crate) use self::old_levels::batch::{Fault, has_time};
 pub use self::reads::queries::WARNINGS_QUERY;
 pub(crate) use self::reads::{Database, Reader, query_failed};
 pub(crate) use self::schema::editions::KNOWN as EDITION;

@@ -9,10 +9,12 @@
 //! | `recorded_changes` | what an entry has done, for a dry run |
 //! | `replay_check` | replays the workflows that wait, in a trial and at a switch |
 //! | `files` | syncs, and how the tables go on in another file |
+//! | `old_levels` | before results have begun: each copy runs the entries, in one transaction |
 
 mod admission;
-pub(super) mod entry;
+mod entry;
 mod files;
+mod old_levels;
 mod once;
 mod recorded_changes;
 mod repeat;
@@ -30,6 +32,7 @@ use protocol::machine::timers::{Listing, Selection};
 use protocol::tables::execution::PausedSince;
 
 use self::admission::Admission;
+pub(crate) use self::old_levels::{Fault, has_time};
 pub(crate) use self::once::RunOptions;
 use self::replay_check::ReplayChecks;
 pub use self::replay_check::note_trial;

@@ -10,12 +10,11 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `batch` | before results have begun: each copy runs the entries, in one transaction |
 //! | `own_tables` | the steps from the first schema to the present one |
 //! | `pages` | gives a file of the first format its checksums |
 //!
 //! The rules of old entries are named in [`Semantics`](super::sql::Semantics). They are in the room `sql`, because all rooms ask for them.
+//! How each copy runs such entries is in the room `entries`.
 
-pub(super) mod batch;
 pub(super) mod own_tables;
 pub(super) mod pages;

@@ -4,16 +4,18 @@
 //!
 //! After an exception in a command, the whole batch is undone. `raft` sends it again, without that
 //! command once a majority has failed at it. So no result of the others is lost.
+//!
+//! It belongs to [`old_levels`](crate::tables::old_levels), but is here because it is a part of [`Tables`].
 
 use std::collections::BTreeMap;
 
 use protocol::machine::Trace;
 use protocol::machine::timers::Work;
 
-use super::own_tables;
+use super::Tables;
+use super::entry::{Plans, RunMode, Step, kept};
 use crate::machine::{CommandResult, Entry, LogId, MAX_TRACES, MachineError, Position, is_work};
-use crate::tables::entries::Tables;
-use crate::tables::entries::entry::{Plans, RunMode, Step, kept};
+use crate::tables::old_levels::own_tables;
 use crate::tables::sql::{Sql, failure};
 use crate::tables::work::{self, Broken, End, Kind, Ran, Rules, Run, seed, too_slow};
 use crate::tables::{schema::migrations, storage::file::store_position};
