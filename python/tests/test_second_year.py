@@ -284,12 +284,19 @@ def test_client_and_status_say_why_a_report_fails_on_a_short_disk(small_disk: Pa
 def test_only_a_few_workers_start_at_a_time(service: Service) -> None:
     turns = max(2, len(os.sched_getaffinity(0)))
     (service.folder / "pause").write_text("1")
-    (service.folder / "reports-end").touch()
     with ThreadPoolExecutor(8) as pool:
-        list(pool.map(lambda number: service.post("query/report", number=number), range(8)))
+        # Reports that ended at once could all be answered by the first workers.
+        reports = [pool.submit(service.post, "query/report", number=it) for it in range(8)]
+        try:
+            harness.until(
+                "a third worker starts", lambda: len([*service.folder.glob("start-*")]) > 2
+            )
+        finally:
+            (service.folder / "reports-end").touch()
+        for report in reports:
+            report.result()
 
     starts = sorted(float(it.name.removeprefix("start-")) for it in service.folder.glob("start-*"))
-    assert len(starts) > 2
     assert all(later - earlier >= 1 for earlier, later in zip(starts, starts[turns:], strict=False))
 
 
