@@ -102,15 +102,20 @@ fn slow_simulated_clusters_show_only_the_run_that_counts() {
     assert_eq!(coverage.missing_of(Feature::Once).next(), None, "{coverage}");
 }
 
-/// The simulator has found with this seed that the run of a `resume` fired a held timer, although the next pause was committed.
+/// The simulator has found with seed 4 that the run of a `resume` fired a held timer, although the next pause was committed.
+/// In seed 3, a barred version would come back if the nodes offered its files.
 #[test]
 fn slow_simulated_cluster_obeys_pauses_and_rollbacks() {
-    let report = run(4, &Plan::of(4, 20).with(Feature::Brakes), false).unwrap();
+    let mut coverage = Coverage::default();
+    for seed in [3, 4] {
+        coverage
+            .add(&run(seed, &Plan::of(seed, 20).with(Feature::Brakes), false).unwrap().coverage);
+    }
     for what in [
         "pauses that have outlasted their leader",
         "rollbacks after which the nodes kept the bad files",
     ] {
-        assert!(report.coverage.seen.contains_key(what), "{}", report.coverage);
+        assert!(coverage.seen.contains_key(what), "{coverage}");
     }
 }
 
