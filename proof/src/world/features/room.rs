@@ -80,7 +80,9 @@ impl World {
         let slot = self.draw_likely_leader();
         let helps = |node| self.places.get(&node).is_some_and(|other| *other != slot);
         let members = self.invariants.committed.newest_membership();
-        let is_spare = members.is_some_and(|members| members.is_quorum(helps));
+        // A wrong majority will outvote the correct copy, whose node then starts over.
+        let may_lose_one = (0..self.slots.len()).any(|slot| self.has_wrong_copy(slot));
+        let is_spare = !may_lose_one && members.is_some_and(|members| members.is_quorum(helps));
         self.take_room_of(|other| is_spare && other == slot, Expected::Accepts);
         let goal = self.features.room.writes + 20;
         self.require("write with room", LATE_NEWS, |world| world.features.room.writes >= goal);
