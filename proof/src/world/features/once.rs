@@ -194,11 +194,14 @@ impl World {
     fn may_spoil(&mut self, slot: usize) -> bool {
         let is_quiet = self.features.once.spoiled.is_none_or(|(_, at)| self.now > at + 10 * SECOND);
         let members = self.invariants.committed.newest_membership();
+        // While its `raft` is down, only the note in its directory shows that a copy is stopped.
+        let is_unusable = |other| self.is_stopped(other) || self.slots[other].is_doubted;
+        let has_unusable = (0..self.slots.len()).any(is_unusable);
         let may = self.features.rng.random_ratio(1, 3_000)
             && is_quiet
             && !self.nemesis.stopped
             && members.is_some_and(|it| it.voters.len() >= 3)
-            && !(0..self.slots.len()).any(|other| self.is_stopped(other));
+            && !has_unusable;
         if may {
             self.features.once.spoiled = Some((slot, self.now));
         }
