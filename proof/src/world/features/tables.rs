@@ -8,8 +8,12 @@ impl World {
     /// Compares the rows of this copy with those of the others after the same entry.
     pub fn check_rows(&mut self, slot: usize) {
         let Some(machine) = &self.slots[slot].machine else { return };
-        if let Some(rows) = machine.rows() {
-            self.invariants.states.check(slot, (machine.place().0, rows), Past::default());
+        let applied = machine.place().0;
+        // Before a quarantine, one copy can have run the command that another copy has skipped.
+        if applied >= self.invariants.committed.results.old_quarantine_at.0
+            && let Some(rows) = machine.rows()
+        {
+            self.invariants.states.check(slot, (applied, rows), Past::default());
         }
     }
 

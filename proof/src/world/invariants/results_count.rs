@@ -19,6 +19,8 @@ pub struct Results {
     joiner: Joiner,
     counted: BTreeMap<u64, CommandResult>,
     quarantined: BTreeSet<u64>,
+    /// The newest quarantine from before results have begun. A copy may have run its command already, and is then rebuilt.
+    pub old_quarantine_at: Index,
     /// The number of results that do not count, and of those in several parts.
     pub void: u64,
     pub long: u64,
@@ -30,6 +32,8 @@ impl Results {
         let Some(resolved) = self.resolved else {
             if payload.get(HEADER_BYTES..) == Some(BEGIN) {
                 (self.resolved, self.changed_at) = (Some(index), index);
+            } else if Command::decode(payload).is_some_and(|it| it.kind == Kind::Quarantine) {
+                self.old_quarantine_at = index;
             }
             return None;
         };
