@@ -6,12 +6,13 @@ share three nodes, whose leader is killed and whose clocks jump. The right answe
 statement of a bank: each charge is booked, refunded, or listed as failed work that makes
 `status --check` fail. After an operator has retried that work, none is left.
 
-A seed draws `JUDGE_INPUTS` further programs, for Python and TypeScript in turn. The long form:
+A seed draws `JUDGE_INPUTS` further programs, half of them for each package. The long form:
 
     JUDGE_INPUTS=2000 JUDGE_SEED=7 pytest -s python/tests/test_judge_work.py
 """
 
 import json
+import math
 import random
 import shutil
 import time
@@ -20,7 +21,6 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
 
 import pytest
 from support.drawn_work import OWN_REFUSALS, Program, covering, drawn
@@ -48,19 +48,13 @@ FAILED_TIMERS = """
     SELECT DISTINCT name, args FROM outrigger_work WHERE failed_entry NOTNULL AND workflow ISNULL"""
 
 
-class Batch(NamedTuple):
-    name: str
-    language: str
-    programs: list[Program]
-
-
-def batches() -> list[Batch]:
-    found = [Batch("covering", language, covering()) for language in LANGUAGES]
-
+def rounds() -> list[list[list[Program]]]:
+    """A round has a batch of programs for each language."""
     chance = random.Random(SEED)
-    for number, first in enumerate(range(0, DRAWN_INPUTS, PROGRAMS_OF_A_BATCH)):
-        programs = drawn(chance, min(PROGRAMS_OF_A_BATCH, DRAWN_INPUTS - first))
-        found.append(Batch(f"drawn {number}", LANGUAGES[(SEED + number) % 2], programs))
+    found = [[covering(), covering()]]
+    for first in range(0, DRAWN_INPUTS, 2 * PROGRAMS_OF_A_BATCH):
+        count = min(PROGRAMS_OF_A_BATCH, math.ceil((DRAWN_INPUTS - first) / 2))
+        found.append([drawn(chance, count) for _ in LANGUAGES])
     return found
 
 
@@ -228,7 +222,7 @@ def judge(
         counts.update(fates)
 
     faults += [f"the bank does not know the booking {it}" for it in bookings]
-    assert not faults, "\n".join([f"{len(faults)} faults, such as:", *faults[:30]])
+    assert not faults, "\n".join([f"{len(faults)} faults in {cluster.folder}:", *faults[:30]])
     return counts
 
 
@@ -266,25 +260,35 @@ def repair(cluster: Cluster) -> None:
     until_none("the check still fails", lambda: objections(cluster))
 
 
-@pytest.mark.parametrize("batch", batches(), ids=lambda it: f"{it.name}, {it.language}")
-def test_each_charge_is_accounted_for(batch: Batch, tmp_path: Path, counts: Counter[str]) -> None:
-    if not FAKETIME:
-        pytest.skip("the judge of background work: libfaketime is not installed")
-    if batch.language == "TypeScript" and not shutil.which("node"):
-        pytest.skip("the judge of background work in TypeScript: Node.js is not installed")
-    programs = batch.programs
-
-    with (
-        naming_the_seed(),
-        Bank(programs).running() as bank,
-        Cluster.running(tmp_path, batch.language, bank) as cluster,
-    ):
+def run_batch(folder: Path, programs: list[Program]) -> Counter[str]:
+    """The name of the folder is the language."""
+    folder.mkdir()
+    with Bank(programs).running() as bank, Cluster.running(folder, folder.name, bank) as cluster:
         is_steady = disturb(cluster, bank, programs)
         fates = judge(cluster, bank, programs, is_steady, is_repaired=False)
         repair(cluster)
         judge(cluster, bank, programs, is_steady, is_repaired=True)
         check_that_nothing_has_repeated(cluster, programs)
 
-    counts["programs"] += len(programs)
-    counts["batches with a further election"] += not is_steady
-    counts.update({f"{fate} charges": count for fate, count in fates.items()})
+    counts = Counter({f"{fate} charges": count for fate, count in fates.items()})
+    counts.update(
+        {"programs": len(programs), "batches with a further election": int(not is_steady)}
+    )
+    return counts
+
+
+@pytest.mark.parametrize("batches", rounds())
+def test_each_charge_is_accounted_for(
+    batches: list[list[Program]], tmp_path: Path, counts: Counter[str]
+) -> None:
+    if not FAKETIME:
+        pytest.skip("the judge of background work: libfaketime is not installed")
+    languages = LANGUAGES if shutil.which("node") else LANGUAGES[:1]
+
+    # Side by side, because a batch mostly waits for elections and clocks.
+    with naming_the_seed(), ThreadPoolExecutor() as pool:
+        for found in pool.map(run_batch, [tmp_path / it for it in languages], batches):
+            counts.update(found)
+
+    if languages != LANGUAGES:
+        pytest.skip("the judge of background work in TypeScript: Node.js is not installed")

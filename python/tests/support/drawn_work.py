@@ -76,7 +76,9 @@ def covering() -> list[Program]:
     some_errors = ["none", "Refused", "NoWorkflow"]
     return numbered(
         possible(CARRIERS, ERRORS, HANDLINGS)
-        + possible(WORKFLOWS, some_errors, ["uncaught", *CATCHES], RIVALS)
+        + possible(WORKFLOWS, some_errors, ["uncaught"], RIVALS)
+        + possible(WORKFLOWS, ["NoWorkflow"], HANDLINGS[1:], RIVALS)
+        + possible(["child"], ["exception", "NotFound"], CATCHES, RIVALS, ["pays"], [True])
         + possible(WORKFLOWS, ["none"], ["uncaught"], RIVALS, ["pays"], [True])
         + possible(CARRIERS, ["none"], ["uncaught"], ["none"], ANSWERS[1:])
     )

@@ -132,7 +132,7 @@ class Cluster:
     """Three nodes with the interpreter of one language. Their clocks follow one file."""
 
     def __init__(self, folder: Path, client: AppClient) -> None:
-        self._folder = folder
+        self.folder = folder
         self._client = client
 
     @classmethod
@@ -160,7 +160,7 @@ class Cluster:
             yield cluster
 
     def run(self, *words: str) -> subprocess.CompletedProcess[str]:
-        command = ["outrigger", f"--data={self._folder / 'data'}", *words]
+        command = ["outrigger", f"--data={self.folder / 'data'}", *words]
         return subprocess.run(
             command, capture_output=True, text=True, check=False, timeout=PATIENCE_S
         )
@@ -191,8 +191,8 @@ class Cluster:
         return re.findall(r"\d+", self.outrigger("kill", "leader"))[0]
 
     def set_clocks(self, ahead_s: float) -> None:
-        (new := self._folder / "clock.new").write_text(f"{round(ahead_s):+}")
-        new.rename(self._folder / "clock")
+        (new := self.folder / "clock.new").write_text(f"{round(ahead_s):+}")
+        new.rename(self.folder / "clock")
 
 
 def install(folder: Path, language: str) -> list[str]:

@@ -130,10 +130,8 @@ function* collect(flow, { rival, payments }, receipts) {
 }
 
 function* settleInSteps(flow, program, receipts) {
-  for (const payment of program.payments) {
-    if (!receipts.has(payment) || program.error in OWN_REFUSALS)
-      yield* flow.effect(refund, { payment });
-  }
+  const refundsAll = program.error in OWN_REFUSALS;
+  if (refundsAll) for (const payment of program.payments) yield* flow.effect(refund, { payment });
 
   for (const [payment, receipt] of receipts) {
     const booking = { error: program.error, receipt };
@@ -155,6 +153,9 @@ function* settleInSteps(flow, program, receipts) {
       }
     } else yield* flow.call(bookStep, booking);
   }
+
+  for (const payment of program.payments)
+    if (!receipts.has(payment) && !refundsAll) yield* flow.effect(refund, { payment });
 }
 
 const sale = app.workflow('sale', function* (flow, { program }) {

@@ -210,9 +210,8 @@ async def collect(flow: Flow, program: Program, receipts: dict[str, str]) -> Non
 
 
 async def settle_in_steps(flow: Flow, program: Program, receipts: dict[str, str]) -> None:
-    # An effect that was given up or cancelled may still have happened.
-    for payment in program.payments:
-        if payment not in receipts or program.error in OWN_REFUSALS:
+    if program.error in OWN_REFUSALS:
+        for payment in program.payments:
             await flow.effect(refund, payment)
 
     for payment, receipt in receipts.items():
@@ -228,6 +227,11 @@ async def settle_in_steps(flow: Flow, program: Program, receipts: dict[str, str]
                 await flow.call(book, program.error, receipt)
         else:
             await flow.call(book, program.error, receipt)
+
+    # An effect that was given up or cancelled may still have happened.
+    for payment in program.payments:
+        if payment not in receipts and program.error not in OWN_REFUSALS:
+            await flow.effect(refund, payment)
 
 
 @app.workflow
