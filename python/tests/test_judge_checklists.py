@@ -3,6 +3,7 @@
 The right answer comes from the orders of the customers, and from the statement of a bank. The
 commands come from the pages, and an operator here does the steps that have only prose.
 No wrong charge may reach the bank after the pause, and each right one must be made exactly once.
+The timer that ends a login must survive, although the bad version has set it.
 
 The covering bad versions are one of each kind, on one node. A seed draws further ones, on three
 nodes, one for 250 of `JUDGE_INPUTS`. The long form:
@@ -116,6 +117,37 @@ def test_checklist_fits_on_a_screen(checklist: tuple[str, str]) -> None:
 # --- After a bad deployment ----------------------------------------------------------------------
 
 
+LOGINS = """
+@app.command
+def log_in(tx: Transaction) -> None:
+    tx.sql("INSERT INTO logins VALUES ('ann')")
+    tx.after(timedelta(hours=12), end_login)
+
+@app.timer
+def end_login(tx: Transaction) -> None:
+    tx.sql("DELETE FROM logins")
+
+app.run()"""
+# What the operator writes for NAMES.
+BILLING = "charge,charged,collect,dun,attempt,sweep,renew"
+# Only the correction has the command that the repair needs.
+CORRECTION = ("def bill_again", "@app.command\ndef bill_again")
+
+
+class BooksWithLogins(Books):
+    def write(self, *changes: tuple[str, str]) -> None:
+        table = (") STRICT", ") STRICT; CREATE TABLE logins (name TEXT) STRICT")
+        super().write(table, ("app.run()", LOGINS), (CORRECTION[1], CORRECTION[0]), *changes)
+
+    def end_the_login(self) -> None:
+        timers = "SELECT entry || '-' || number FROM outrigger_work WHERE name = 'end_login'"
+        [timer] = self.column(timers)
+        assert self.column("SELECT name FROM logins") == ["ann"]
+
+        self.outrigger("timers", "fire", timer)
+        self.shows("SELECT count(*) FROM logins", 0)
+
+
 class Case(NamedTuple):
     bug: Bug
     seed: int
@@ -191,6 +223,7 @@ def force_in(books: Books, case: Case) -> None:
     books.await_orders(2 * len(WAYS))
     books.write((case.bug.old, case.bug.new.replace("FACTOR", str(factor))))
     books.outrigger("upgrade", "--force", "--trial-time=1s")
+    books.call("log_in")
 
     books.await_orders(2 * len(WAYS))
     if case.bug.shows_at_bank:
@@ -204,12 +237,12 @@ def test_books_are_right_after_a_bad_deployment(
     case: Case, tmp_path: Path, counts: Counter[str]
 ) -> None:
     checklist = steps(*BAD_DEPLOYMENT)
-    assert [number for number, commands in checklist.items() if not commands] == [5, 6]
-    pause, *others = (it for number in range(1, 5) for it in checklist.pop(number))
-    *deployment, check = (it for commands in checklist.values() for it in commands)
+    assert [number for number, commands in checklist.items() if not commands] == [6, 7]
+    pause, *others = (it for number in range(1, 5) for it in checklist[number])
+    [deployment], [*lists, check] = checklist[5], checklist[8]
 
     with naming_the_seed(), Bank(case.seed).running() as bank:
-        books = Books(tmp_path, bank, case.seed)
+        books = BooksWithLogins(tmp_path, bank, case.seed)
         with books.running(case.nodes):
             with books.load():
                 force_in(books, case)
@@ -219,14 +252,16 @@ def test_books_are_right_after_a_bad_deployment(
                 # The customers go on while the operator reads the next line.
                 for command in others:
                     books.await_orders(len(WAYS) if "rollback" in command else 1)
-                    type_in(books, command)
+                    type_in(books, command.replace("NAMES", BILLING))
 
+                books.write(CORRECTION)
+                type_in(books, deployment)
                 repair = Repair(books, case.bug)
                 repair.correct_rows_and_payments()
                 repair.begin_the_dropped_work_again()
 
-            books.write(("app.run()", "app.run()  # Corrected."))
-            for command in deployment:
+            books.end_the_login()
+            for command in lists:
                 type_in(books, command)
             counts += check_the_books(books)
             until(lambda: passes(books, check))

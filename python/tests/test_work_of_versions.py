@@ -200,7 +200,7 @@ def test_lists_and_drop_take_only_the_work_of_their_version(it: Service) -> None
     assert it.column(STATES) == ["running"] * 3
     assert not it.key_is_free("bad-effect")
 
-    assert it.json("drop", ROLLED_BACK, "--yes") == shown | {"maybe_sent": []}
+    assert it.json("drop", ROLLED_BACK, "--all", "--yes") == shown | {"maybe_sent": []}
     assert it.json("drop", ROLLED_BACK) == {"workflows": [], "effects": [], "timers": []}
     assert it.column(STATES) == ["running", "dropped", "running"]
     assert sorted(listed(rollback["version"])) == good
@@ -208,9 +208,30 @@ def test_lists_and_drop_take_only_the_work_of_their_version(it: Service) -> None
     it.has_charged("before-effect 9", "after-effect 9")
 
 
+def test_drop_refuses_without_names_and_spares_the_functions_that_are_not_named(
+    it: Service,
+) -> None:
+    it.outrigger("pause", "--effects")
+    it.force(BAD)
+    it.bill_in_each_way("bad")
+    it.outrigger("rollback")
+    shown = it.json("drop", ROLLED_BACK)
+
+    refusal = it.outrigger("drop", ROLLED_BACK, "--yes", code=1)
+    assert all(word in refusal for word in ["--name", "--all", "charge", "collect", "dun"])
+    for choice in ["--all", "--name=charge"]:
+        assert "Nothing was changed" in it.outrigger("drop", ROLLED_BACK, choice)
+    assert it.json("drop", ROLLED_BACK) == shown
+
+    it.outrigger("drop", ROLLED_BACK, "--name=charge,dun", "--yes")
+    left = it.json("drop", ROLLED_BACK)
+    assert left["workflows"] == left["effects"] == []
+    assert invoices(left["timers"]) == ["bad-timer"]
+
+
 def test_version_that_never_ran_is_refused(it: Service) -> None:
     it.call("bill", way="timer", invoice="ann")
-    for command in ["workflows", "effects", "timers", "pause", "resume", "drop --yes"]:
+    for command in ["workflows", "effects", "timers", "pause", "resume", "drop --all --yes"]:
         never = it.outrigger(*command.split(), "--version=0123456789abcdef", code=1)
         assert "has run no entry" in never
         assert "no version was rolled back" in it.outrigger(*command.split(), ROLLED_BACK, code=1)
@@ -271,7 +292,7 @@ def test_workflow_that_the_bad_version_has_continued_asks_again_for_its_effect(i
     assert invoices(it.json("drop", ROLLED_BACK, "--continued")["workflows"]) == ["continued"]
     assert "--continued selects them" in it.outrigger("drop", ROLLED_BACK)
 
-    assert "Parked workflows: 1" in it.outrigger("drop", ROLLED_BACK, "--yes")
+    assert "Parked workflows: 1" in it.outrigger("drop", ROLLED_BACK, "--all", "--yes")
     assert it.column(STATES) == ["parked", "running"]
     it.outrigger("resume", "--effects")
     it.outrigger("workflows", "retry", ROLLED_BACK, "--continued")
@@ -289,7 +310,7 @@ def test_drop_of_a_continued_child_leaves_no_parent_that_the_operator_cannot_fin
     it.call("go", id=child)
     it.outrigger("rollback")
 
-    said = it.outrigger("drop", ROLLED_BACK, "--continued", "--yes")
+    said = it.outrigger("drop", ROLLED_BACK, "--continued", "--all", "--yes")
     listed = it.json("workflows", ROLLED_BACK, "--continued")["workflows"]
     assert "ann" in [each["id"] for each in listed], said + it.outrigger("workflows")
 
@@ -304,7 +325,7 @@ def test_timer_that_fires_after_the_rollback_passes_its_version_on(it: Service) 
     it.outrigger("resume", "collect")
     it.shows(EFFECTS, 2)
 
-    assert invoices(it.json("drop", ROLLED_BACK, "--yes")["effects"]) == ["bad"]
+    assert invoices(it.json("drop", ROLLED_BACK, "--all", "--yes")["effects"]) == ["bad"]
     it.outrigger("resume", "--effects")
     it.has_charged("good 9")
 
@@ -323,7 +344,7 @@ def test_run_that_a_bad_rule_has_set_belongs_to_the_bad_version(stopped: Service
         it.outrigger("resume", "digest")
         until(lambda: "-02-29T03:00" in it.outrigger("timers"))
 
-        it.outrigger("drop", ROLLED_BACK, "--yes")
+        it.outrigger("drop", ROLLED_BACK, "--all", "--yes")
         it.outrigger("resume", "--effects")
         it.has_charged()
 
@@ -343,7 +364,8 @@ def test_drop_frees_a_key_only_if_its_effect_was_queued_during_a_pause(
     tried, untried = (each["id"] for each in it.json("effects", ROLLED_BACK)["effects"])
 
     if command == "drop":
-        assert it.json("drop", ROLLED_BACK, "--yes")["maybe_sent"] == [tried.split("-")[-1]]
+        dropped = it.json("drop", ROLLED_BACK, "--all", "--yes")
+        assert dropped["maybe_sent"] == [tried.split("-")[-1]]
     else:
         for id in [tried, untried] if command == "effects drop" else ["tried", "untried"]:
             it.outrigger(*command.split(), id)
@@ -379,7 +401,7 @@ def test_json_has_whole_arguments(it: Service) -> None:
     shown = it.json("workflows", "show", long["workflow"][:20])
     assert invoices([shown, shown["steps"][-1]]) == [long["workflow"]] * 2
 
-    for flags in [[], ["--yes"]]:
+    for flags in [[], ["--all", "--yes"]]:
         work = it.json("drop", f"--version={version}", *flags)
         assert invoices(work["effects"]) == [long["effect"], long["workflow"]]
         assert invoices(work["timers"] + work["workflows"]) == [long["timer"], long["workflow"]]
