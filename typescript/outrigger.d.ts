@@ -482,6 +482,7 @@ export class App {
    *     yield* flow.effect(charge, { seat });
    *   } catch (error) {
    *     if (!(error instanceof Refused)) throw error;
+   *     flow.beginCompensation();
    *     yield* flow.call(release, { seat });
    *   }
    * });
@@ -539,6 +540,10 @@ export interface Wait<R> {
  */
 export interface Step<R> extends Wait<R> {
   readonly kind: 'call' | 'effect' | 'sleep' | 'receive' | 'child';
+  /** Whether it has ended with a result, even if it has lost in `first`. */
+  readonly hasSucceeded: boolean;
+  /** Throws unless it `hasSucceeded`. */
+  readonly result: R;
 }
 
 /** What the generator of a workflow returns, and each generator that it calls with `yield*`. */
@@ -621,12 +626,25 @@ export interface Flow<Args = any> {
    *   yield* flow.effect(charge, { seat });
    * } catch (error) {
    *   if (!(error instanceof GivenUp)) throw error;
+   *   flow.beginCompensation();
    *   yield* flow.call(release, { seat });
    *   flow.endCompensation();
    * }
    * yield* flow.receive(confirmed);
    */
   endCompensation(): void;
+  /**
+   * Says that the next steps undo earlier ones, so that a cancellation waits for them, up to `endCompensation`.
+   * @example
+   * try {
+   *   yield* flow.effect(charge, { seat });
+   * } catch (error) {
+   *   flow.beginCompensation();
+   *   yield* flow.call(release, { seat });
+   *   throw error;
+   * }
+   */
+  beginCompensation(): void;
   /**
    * Begins the workflow again, with an empty journal. Its id and its unread messages stay.
    * @example
@@ -876,6 +894,10 @@ export class InvalidValue extends Refused {}
 export class KeyReused extends Refused {}
 /** The effect of a step has used up its tries, or has thrown `Refused`. It may still have happened. */
 export class GivenUp extends Refused {}
+/** Throw it in an effect to say when the next try comes: after a second at least, and a day at most. */
+export class RetryLater extends Error {
+  constructor(delay: Duration, reason?: string);
+}
 /** No message has come within the timeout of `flow.receive`. */
 export class TimedOut extends Refused {}
 /** The workflow was cancelled. It gets this once, and can then undo its steps. */

@@ -34,6 +34,7 @@ from ._functions.transaction import (
 )
 from ._own_state import DurableMachine, Entry, Machine, Simulation, _Agenda, run
 from ._program.app import App
+from ._program.effects import RetryLater
 from ._sandbox import Sandbox
 from ._values.arguments import InvalidValue
 from ._values.names import dropped, named
@@ -43,8 +44,8 @@ __all__ = [
     "Answer", "App", "AppClient", "AsyncAppClient", "Cancelled", "Client", "CommandFailed", "Committed",
     "ConstraintFailed", "DurableMachine", "Effect", "Entry", "FloatWarning", "Flow", "GivenUp",
     "InvalidArguments", "InvalidValue", "KeyReused", "Machine", "NoWorkflow", "NotFound", "Outcome",
-    "QueryFailed", "Reader", "Refused", "Sandbox", "Simulation", "SqlError", "Step", "TimedOut",
-    "TooManyMessages", "Transaction", "Unavailable", "Unknown", "Workflow", "WorkflowExists", "dropped",
+    "QueryFailed", "Reader", "Refused", "RetryLater", "Sandbox", "Simulation", "SqlError", "Step",
+    "TimedOut", "TooManyMessages", "Transaction", "Unavailable", "Unknown", "Workflow", "WorkflowExists", "dropped",
     "named", "run",
 ]
 

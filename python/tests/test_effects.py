@@ -16,10 +16,24 @@ from outrigger import App
 
 NO_BUY = 'this version has no effect buy. If the function has a new name, write @app.effect(name="buy") above it'
 PROGRAM = """
-import asyncio, sys, threading
-from outrigger import App, Refused
+import asyncio, contextvars, decimal, sys, threading
+from datetime import timedelta
+from outrigger import App, NoWorkflow, Refused, RetryLater
 
 app, kept = App("shop", {}), []
+tenant = contextvars.ContextVar("tenant")
+tenant.set("program")
+decimal.getcontext().rounding = decimal.ROUND_HALF_UP
+
+def swap_context():
+    before = [tenant.get(), decimal.getcontext().rounding]
+    tenant.set("attempt")
+    decimal.getcontext().rounding = decimal.ROUND_DOWN
+    return before
+
+async def swap_context_in_task():
+    await asyncio.sleep(0)
+    return swap_context()
 
 async def answer_ping(reader, writer):
     writer.write(await reader.readline())
@@ -211,3 +225,35 @@ def test_refusal_inside_a_task_group_gives_the_effect_up(worker: Worker) -> None
 def test_failed_attempt_does_not_wait_for_a_thread_that_it_has_only_started(worker: Worker) -> None:
     worker.send(begin(1, "do_async", code="(asyncio.get_running_loop().run_in_executor(None, ended.wait), throw(OSError()))[1]"))
     assert worker.receive()["error"] == "OSError: "
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="Python 3.10 has no groups of exceptions")
+def test_refusal_of_the_author_hides_none_of_the_package(worker: Worker) -> None:
+    worker.send(begin(1, "do_async", code="throw(ExceptionGroup('', [Refused('no money'), NoWorkflow('gone')]))"))
+    assert worker.receive() == {"id": 1, "result": {"refused": "gone"}, "by_author": False}
+
+
+def test_plain_refusal_that_the_package_raises_is_not_the_authors(worker: Worker) -> None:
+    worker.send(begin(1, "do", code="sys.modules['outrigger'].Machine.query(None, '')"))
+    assert worker.receive() == {"id": 1, "result": {"refused": "this program has no queries"}, "by_author": False}
+
+
+@pytest.mark.parametrize("op", ["perform", "begin"])
+def test_effect_says_when_to_try_again(worker: Worker, op: str) -> None:
+    for arguments, error, pause_ms in [
+        ("timedelta(seconds=30), 'busy'", "RetryLater: busy", 30_000),
+        ("timedelta(microseconds=1), OSError('busy')", "RetryLater: busy", 1),
+        ("timedelta(seconds=-1)", "RetryLater: the effect has asked for a pause", -1000),
+        ("timedelta(days=365), 'busy'", "RetryLater: busy", 365 * 86_400_000),
+        ("30", "TypeError: RetryLater needs a timedelta, such as timedelta(seconds=30), not 30", None),
+    ]:
+        worker.send({**begin(1, "do_async", code=f"throw(RetryLater({arguments}))"), "op": op})
+        answer = worker.receive()
+        assert (answer["error"], answer.get("retry_after_ms")) == (error, pause_ms)
+
+
+@pytest.mark.parametrize("op", ["perform", "begin"])
+def test_each_attempt_begins_with_the_context_of_the_program(worker: Worker, op: str) -> None:
+    for name, code in 2 * [("do", "swap_context()"), ("do", "swap_context_in_task()"), ("do_async", "swap_context_in_task()")]:
+        worker.send({**begin(1, name, code=code), "op": op})
+        assert worker.receive()["result"] == '["program","ROUND_HALF_UP"]'

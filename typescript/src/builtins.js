@@ -10,6 +10,7 @@ function load(name, required) {
 }
 
 module.exports = {
+  asyncHooks: load('node:async_hooks', () => require('node:async_hooks')),
   childProcess: load('node:child_process', () => require('node:child_process')),
   crypto: load('node:crypto', () => require('node:crypto')),
   fs: load('node:fs', () => require('node:fs')),

@@ -1,6 +1,14 @@
 // The options of effects, and their tries.
 
-const { QueryFailed, Refused, Unavailable, messageOf, toReason } = require('./errors.js');
+const { AsyncResource } = require('./builtins.js').asyncHooks;
+const {
+  QueryFailed,
+  Refused,
+  Unavailable,
+  isByAuthor,
+  messageOf,
+  toReason,
+} = require('./errors.js');
 const { typeOf } = require('./json.js');
 const { oldErrorOfKey } = require('./levels.js');
 const { Stop } = require('./stops.js');
@@ -20,6 +28,19 @@ const MAX_KEY_BYTES = 1000;
 const MAX_NESTING = 8;
 /** `setTimeout` fires at once after a longer delay. */
 const MAX_DELAY_MS = 2 ** 31 - 1;
+
+class RetryLater extends Error {
+  name = 'RetryLater';
+
+  /** @param {unknown} delay */
+  constructor(delay, reason = 'the effect has asked for a pause') {
+    super(reason);
+    DELAYS_MS.set(this, toMs(delay));
+  }
+}
+
+/** Of each `RetryLater`. @type {WeakMap<any, number>} */
+const DELAYS_MS = new WeakMap();
 
 /** Returns the fields with which the node is asked for the effect. @param {string} name @param {any} options */
 function planOf(name, { tries, giveUpAfter, key }) {
@@ -124,12 +145,19 @@ async function attempt({ it, args, stop }, request, report) {
   Object.defineProperty(context, 'signal', { get: () => stop.signal });
   let result;
   try {
-    result = await it.run(context, args);
+    // What an attempt enters into an `AsyncLocalStorage` stays in this copy of the program's context.
+    result = await new AsyncResource('attempt').runInAsyncScope(() => it.run(context, args));
   } catch (error) {
     const errors = membersOf(error, MAX_NESTING);
     // With `Promise.any`, one way that can still succeed is enough.
-    if (!errors.length || !errors.every(givesUp)) return failure(error, report(error));
-    return { result: { refused: toReason(messageOf(errors[0])) } };
+    if (errors.length && errors.every(givesUp)) {
+      const mistake = errors.find((it) => !isByAuthor(it));
+      const result = { refused: toReason(messageOf(mistake ?? errors[0])) };
+      return mistake ? { result, by_author: false } : { result };
+    }
+    const delays = errors.flatMap((it) => DELAYS_MS.get(it) ?? []);
+    if (!delays.length) return failure(error, report(error));
+    return { ...failure(error, `${error}`), retry_after_ms: Math.max(...delays) };
   } finally {
     stop.end();
   }
@@ -155,4 +183,4 @@ function givesUp(error) {
   );
 }
 
-module.exports = { begin, keyOf, limitsOf, perform, planOf };
+module.exports = { RetryLater, begin, keyOf, limitsOf, perform, planOf };

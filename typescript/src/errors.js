@@ -65,6 +65,19 @@ function refusedByCluster(reason) {
   return error;
 }
 
+/** Refusals that a client or a journal has brought. */
+const TRAVELLED = new WeakSet();
+
+/**
+ * Whether it is `Refused` itself or a class of the program, and has not come from a client. Only that ends work quietly.
+ * @param {Refused} error
+ */
+function isByAuthor(error) {
+  const isOurs = [...REFUSALS, CommandFailed, Unavailable].includes(error.constructor);
+  const isOwnClass = error.constructor === Refused || !isOurs;
+  return isOwnClass && !OF_CLUSTER.has(error) && !TRAVELLED.has(error);
+}
+
 /** @param {any} error */
 const isOfCluster = (error) => OF_CLUSTER.has(error) || error?.name === 'UnknownName';
 
@@ -98,7 +111,7 @@ function refusal(code, reason, own) {
   if (code === 'no-room' || code === 'paused' || code === 'replaced')
     return new Unavailable(reason);
   if (code === 'failed') return new CommandFailed(reason);
-  return code === 'too-large' ? new Refused(reason) : refusedByCluster(reason);
+  return code === 'too-large' ? refusalOfKind('Refused', reason, []) : refusedByCluster(reason);
 }
 
 /**
@@ -135,6 +148,7 @@ function refusalOfKind(name, detail, own, attributes = {}) {
   const kind = [...own, ...REFUSALS].find((it) => it.name === name) ?? Refused;
   // The constructor of the class can have other parameters.
   const error = Reflect.construct(Error, [detail], kind);
+  TRAVELLED.add(error);
   const property = { value: name, configurable: true, enumerable: true, writable: true };
   for (const key of namesForClients(kind).filter((key) => Object.hasOwn(attributes, key)))
     Object.defineProperty(error, key, { ...property, value: attributes[key] });
@@ -171,6 +185,7 @@ module.exports = {
   Unavailable,
   Unknown,
   WorkflowExists,
+  isByAuthor,
   isOfCluster,
   messageOf,
   nameByKeys,

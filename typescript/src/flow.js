@@ -81,8 +81,12 @@ class Flow {
     return false;
   }
 
+  beginCompensation() {
+    this.#replay.mark(true);
+  }
+
   endCompensation() {
-    this.#replay.endCompensation();
+    this.#replay.mark(false);
   }
 
   /**

@@ -1,5 +1,6 @@
 const { App } = require('./app.js');
 const { AppClient } = require('./client.js');
+const { RetryLater } = require('./effects.js');
 const {
   Cancelled,
   CommandFailed,
@@ -42,6 +43,7 @@ module.exports = {
   NoWorkflow,
   QueryFailed,
   Refused,
+  RetryLater,
   Sandbox,
   SqlError,
   TimedOut,

@@ -7,6 +7,10 @@
 const LEVEL_OF_RESULTS = 9;
 /** A node writes no new entry below it, unless that node is of release 0.1.22. */
 const FLOOR = 14;
+/** From here on, the node keeps refused work unless the author has raised the refusal. */
+const LEVEL_OF_MISTAKES = 15;
+/** This package has the rules of all levels up to this one. */
+const HIGHEST = 15;
 const ADVICE = 'upgrade all nodes, and release the level if you hold it';
 /** Old entries have failed with this text, and failed work keeps its text in the tables. @param {string} effect */
 const oldErrorOfKey = (effect) => `the key of ${effect} needs level 13: ${ADVICE}`;
@@ -15,6 +19,9 @@ const oldErrorOfKey = (effect) => `the key of ${effect} needs level 13: ${ADVICE
 
 /** Whether only this node runs it. @param {Run} run */
 const runsOnce = ({ level = 0 }) => level >= LEVEL_OF_RESULTS;
+
+/** Whether the node wants to hear who has raised a refusal. @param {Run} run */
+const namesAuthor = ({ level = 0 }) => level >= LEVEL_OF_MISTAKES;
 
 /** A query has no level, because it writes nothing. @param {Run} run */
 const isOldEntry = (run) => run.kind !== 'query' && !runsOnce(run);
@@ -33,4 +40,4 @@ function checkLevel(run, { hasOlderNode }) {
   }
 }
 
-module.exports = { checkLevel, isOldEntry, oldErrorOfKey, runsOnce };
+module.exports = { HIGHEST, checkLevel, isOldEntry, namesAuthor, oldErrorOfKey, runsOnce };

@@ -2,9 +2,9 @@
 
 const { isGeneratorObject } = require('./builtins.js').types;
 const { writeAttributes, writeForClient } = require('./attributes.js');
-const { NotFound, Refused, messageOf, safeText, toReason } = require('./errors.js');
+const { NotFound, Refused, isByAuthor, messageOf, safeText, toReason } = require('./errors.js');
 const { parse } = require('./json.js');
-const { checkLevel, isOldEntry, runsOnce } = require('./levels.js');
+const { HIGHEST, checkLevel, isOldEntry, namesAuthor, runsOnce } = require('./levels.js');
 const { Replay } = require('./replay.js');
 const { surveyWorkflow } = require('./source.js');
 const { Reader, Transaction } = require('./tables.js');
@@ -28,11 +28,13 @@ const OLDER_TIMES =
   `Replace it with edition: ${EDITION}, and convert the stored times, by the steps of docs/reference/editions.md`;
 
 /** Whether the node gets an exception as a refusal. @param {Run} run @param {unknown} error @returns {error is Refused} */
-function isRefusal({ kind, work }, error) {
+function isRefusal(run, error) {
+  const { kind, work } = run;
   // The refusal of a workflow's function is part of the value of its replay.
   if (!(error instanceof Refused) || kind === 'workflow') return false;
-  // Work that is refused is dropped. A row that is missing may be a bug.
-  return kind === 'step' || !(work && error instanceof NotFound);
+  // A missing row may be a bug. As an error, it is kept at each level, with its traceback.
+  const isMissingRow = work && error instanceof NotFound;
+  return kind === 'step' || !isMissingRow || (namesAuthor(run) && isByAuthor(error));
 }
 
 class Program {
@@ -96,6 +98,7 @@ class Program {
     const tables = {
       ...this.#migrations,
       edition: EDITION,
+      level: HIGHEST,
       // Tables that have run without the edition wait for a version that names it.
       assumes_edition: !this.namesEdition || undefined,
       lacks_models: true,
@@ -187,8 +190,9 @@ class Program {
       const isTrouble = runsOnce(run) && TROUBLES.includes(codeOf(error));
       if (isRefusal(run, error)) {
         notice?.(error);
-        end =
-          membersOf({ refused: toReason(messageOf(error)), kind: error.constructor.name }) + data;
+        const by_author = run.work && namesAuthor(run) ? isByAuthor(error) : undefined;
+        const kind = error.constructor.name;
+        end = membersOf({ refused: toReason(messageOf(error)), kind, by_author }) + data;
       } else {
         isTimeless = false;
         end = membersOf({

@@ -25,8 +25,8 @@ class Replay {
   /** The number of waits whose outcome the function has got. */
   #passed = 0;
   #changes;
-  /** Whether the function has ended a compensation since its last wait. */
-  #hasEndedCompensation = false;
+  /** Whether the next steps are compensation, if the function has said so. @type {boolean | undefined} */
+  #compensates;
   /** What the function has made, and not yet yielded. @type {Set<Yieldable>} */
   #expected = new Set();
   /** The first mistake in the use of `flow`. @type {unknown} */
@@ -53,8 +53,9 @@ class Replay {
     return this.#changes.answer(name, this.#passed);
   }
 
-  endCompensation() {
-    this.#hasEndedCompensation = true;
+  /** @param {boolean} compensates */
+  mark(compensates) {
+    this.#compensates = compensates;
   }
 
   /** @param {Yieldable} step must be part of the next wait */
@@ -105,7 +106,7 @@ class Replay {
         isFirst === Boolean(wait.first) &&
         steps.every((it, at) => it.matches(wait.steps[at], typeof wait.ended_ms !== 'number'));
       if (!matches || typeof wait.ended_ms !== 'number') {
-        const rule = this.#hasEndedCompensation ? ',"compensates":false' : '';
+        const rule = this.#compensates === undefined ? '' : `,"compensates":${this.#compensates}`;
         const members = `"wait":{"first":${isFirst}${rule},"steps":[${steps.map((it) => it.toJson(!wait))}]}`;
         if (matches) return `${members},"matches":true`;
         const advice = steps.map((it, at) => it.advice(wait?.steps[at])).find(Boolean);
@@ -113,7 +114,8 @@ class Replay {
       }
       outcome = this.#outcomeOf(asked, wait);
       this.#passed += 1;
-      this.#hasEndedCompensation = false;
+      // A compensation lasts over its own refusals. After any other refusal, the function must say again what follows.
+      if (outcome.refusal && !this.#compensates) this.#compensates = undefined;
     }
   }
 
@@ -147,6 +149,8 @@ class Replay {
   /** @param {Step | Group} asked @param {Wait} wait @returns {Outcome} */
   #outcomeOf(asked, wait) {
     const steps = stepsOf(asked);
+    for (const [at, step] of steps.entries())
+      if (!wait.steps[at].refused) step.succeed(() => this.#read(step, wait.steps[at]));
     const winner = asked.kind === 'first' ? wait.winner : undefined;
     const positions = typeof winner === 'number' ? [winner] : [...steps.keys()];
     for (const at of positions) {

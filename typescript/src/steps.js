@@ -26,6 +26,9 @@ class Yieldable {
 
 /** One row of the journal. */
 class Step extends Yieldable {
+  /** Only on demand, so that a result which nobody reads need not fit this version. @type {(() => unknown) | undefined} */
+  #readResult;
+
   /**
    * @param {'call' | 'effect' | 'sleep' | 'receive' | 'child'} kind
    * @param {Handle | undefined} handle a sleep has none
@@ -39,6 +42,20 @@ class Step extends Yieldable {
     this.handle = handle;
     this.args = args;
     this.plan = plan;
+  }
+
+  get hasSucceeded() {
+    return this.#readResult !== undefined;
+  }
+
+  get result() {
+    if (this.#readResult) return this.#readResult();
+    throw new TypeError(`${this.title} has no result: wait for it, and look at hasSucceeded first`);
+  }
+
+  /** @param {() => unknown} readResult */
+  succeed(readResult) {
+    this.#readResult = readResult;
   }
 
   /** @param {boolean} isNew whether the node will store it */

@@ -9,7 +9,8 @@ const { test } = require('node:test');
 const { App } = require('outrigger');
 const { Project } = require('./project.js');
 
-const PROGRAM = `const { App, Refused } = require('outrigger');
+const PROGRAM = `const { App, NoWorkflow, Refused, RetryLater } = require('outrigger');
+  const { AsyncLocalStorage } = require('node:async_hooks');
   const { once } = require('node:events');
   const app = new App('test', { migrations: {} });
   const waiting = [];
@@ -31,6 +32,16 @@ const PROGRAM = `const { App, Refused } = require('outrigger');
   app.effect('date', () => new Date());
   app.effect('any', () => Promise.any([new Error('bug'), new Refused('no')].map((it) => Promise.reject(it))));
   app.effect('none', () => Promise.any([new Refused('no'), new Refused('nor')].map((it) => Promise.reject(it))));
+  app.effect('mixed', () => Promise.any([new Refused('no'), new NoWorkflow('gone')].map((it) => Promise.reject(it))));
+  app.effect('later', (_, { delay }) => { throw new RetryLater(delay, 'busy'); });
+  const tenant = new AsyncLocalStorage();
+  tenant.enterWith('program');
+  app.effect('enter', async () => {
+    const before = tenant.getStore();
+    tenant.enterWith('attempt');
+    await new Promise((resolve) => setImmediate(resolve));
+    return [before, tenant.getStore()];
+  });
   app.run();`;
 const OPTIONS = { timeout: 60_000 };
 
@@ -136,7 +147,7 @@ test('stop file aborts the signal of its own attempt', OPTIONS, async (t) => {
     assert.deepEqual(await answer(), { id: 3 }, 'so both attempts have begun');
     project.write({ [op]: '' });
     const refused = 'the workflow no longer waits for obey';
-    assert.deepEqual(await answer(), { id: 2, result: { refused } });
+    assert.deepEqual(await answer(), { id: 2, result: { refused }, by_author: false });
     send(request('begin', 'release', { id: 4 }));
     const answers = [await answer(), await answer()];
     assert.equal(answers.find(({ id }) => id === 1).result, 'false');
@@ -157,6 +168,35 @@ test('AggregateError gives the effect up only if all are refusals', OPTIONS, asy
   assert.match((await answer()).error, /AggregateError/);
   send(request('perform', 'none'));
   assert.deepEqual(await answer(), { result: { refused: 'no' } });
+});
+
+test('refusal of the package beside one of the author is reported', OPTIONS, async (t) => {
+  const { send, answer } = start(t);
+  send(request('perform', 'mixed'));
+  assert.deepEqual(await answer(), { result: { refused: 'gone' }, by_author: false });
+});
+
+test('RetryLater says when the next try comes', OPTIONS, async (t) => {
+  const { begin, answer } = start(t);
+  for (const [delay, ms] of [
+    [{ seconds: 30 }, 30_000],
+    [-5, 0],
+    [{ days: 365 }, 365 * 86_400_000],
+    ['30', undefined],
+  ]) {
+    begin(1, 'later', { delay });
+    const { error, retry_after_ms } = await answer();
+    assert.equal(retry_after_ms, ms);
+    assert.match(error, ms === undefined ? /a duration is/ : /^RetryLater: busy$/);
+  }
+});
+
+test('each attempt begins with the context of the program', OPTIONS, async (t) => {
+  const { send, answer } = start(t);
+  for (const op of ['perform', 'perform', 'begin', 'begin']) {
+    send(request(op, 'enter'));
+    assert.equal((await answer()).result, '["program","attempt"]');
+  }
 });
 
 test('forgotten promise does not end the process of one effect', OPTIONS, async (t) => {

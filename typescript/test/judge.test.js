@@ -115,14 +115,14 @@ const WAYS = {
     const command = add('command', () => {
       throw Object.assign(new Declined('no'), sent);
     });
-    return { send: start((flow) => caught(flow.call(command)), see) };
+    return { send: start((flow) => caught(flow, flow.call(command)), see) };
   },
   'attributes of the refusal of a child': ({ add, sent, see, start }) => {
     const child = add('workflow', function* (flow) {
       yield* flow.all();
       throw Object.assign(new Declined('no'), sent);
     });
-    return { send: start((flow) => caught(flow.child(child)), see) };
+    return { send: start((flow) => caught(flow, flow.child(child)), see) };
   },
   'JSON column': ({ sent, see }) => ({
     send: (tx) => see(fromJson(tx.sql('INSERT INTO t VALUES (json(?)) RETURNING v', sent)[0][0])),
@@ -135,10 +135,11 @@ const sleeper = (see) =>
     yield* flow.sleep(1);
   };
 
-function* caught(step) {
+function* caught(flow, step) {
   try {
     yield* step;
   } catch (error) {
+    flow.endCompensation();
     return { v: error.v };
   }
 }

@@ -110,6 +110,7 @@ const checkout = app.workflow('checkout', function* (flow, { cents }) {
     yield* flow.sleep({ days: 1 });
     return `${receipt} for ${by} after ${flow.now - START} ms`;
   } catch (error) {
+    flow.beginCompensation();
     yield* flow.call(note, { text: error.name });
     yield* flow.effect(refund, { cents });
     throw error;
@@ -121,6 +122,7 @@ const patient = app.workflow('patient', { keep: 5000 }, function* (flow) {
     return (yield* flow.receive(approval, { timeout: 1000 })).by;
   } catch (error) {
     if (!(error instanceof TimedOut)) throw error;
+    flow.endCompensation();
   }
   yield* flow.sleep(1000);
   return `${(yield* flow.receive(approval)).by}, late`;

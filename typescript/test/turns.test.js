@@ -26,14 +26,14 @@ function version(body) {
   };
 }
 
-function cancelMailing(t, endsCompensation) {
+function cancelMailing(t, mark) {
   const it = version(function* (flow, { mail }) {
     for (const to of [1, 2, 3]) {
       try {
         yield* flow.effect(mail, { to });
       } catch (error) {
         if (!(error instanceof GivenUp)) throw error;
-        if (endsCompensation) flow.endCompensation();
+        flow[mark]();
       }
     }
   });
@@ -47,12 +47,12 @@ function cancelMailing(t, endsCompensation) {
 }
 
 test('cancellation reaches the steps after the end of a compensation', (t) => {
-  const { state, ...rest } = cancelMailing(t, true);
+  const { state, ...rest } = cancelMailing(t, 'endCompensation');
   assert.deepEqual([state, 'cancelledTooLate' in rest], ['cancelled', false]);
 });
 
 test('workflow that has never got its cancellation says so', (t) => {
-  assert.deepEqual(cancelMailing(t, false), {
+  assert.deepEqual(cancelMailing(t, 'beginCompensation'), {
     id: 'w',
     name: 'main',
     state: 'done',
@@ -62,20 +62,77 @@ test('workflow that has never got its cancellation says so', (t) => {
   });
 });
 
-test('refusal after the end of a compensation begins a new compensation', (t) => {
-  const it = version(function* (flow, { mail }) {
+/** Ends all effects, and returns their receivers. */
+function finishAll(box) {
+  const sent = [];
+  while (box.effects().length) {
+    sent.push(box.effects()[0].args.to);
+    box.finish(box.effects()[0]);
+  }
+  return sent;
+}
+
+function refunding(mark) {
+  return version(function* (flow, { mail }) {
     flow.endCompensation();
     try {
       yield* flow.effect(mail, { to: 'charge' });
     } finally {
+      if (mark) flow[mark]();
       yield* flow.effect(mail, { to: 'refund' });
+      yield* flow.effect(mail, { to: 'apology' });
     }
   });
+}
+
+const UNMARKED = /step 2 follows a refusal.*flow.beginCompensation\(\).*flow.endCompensation\(\)/;
+
+test('step after a refusal needs a new mark, and a version with one goes on', (t) => {
+  const it = refunding();
+  const box = open(t, it.app);
+  box.call(it.start);
+  assert.throws(() => box.finish(box.effects()[0], { error: 'no' }), UNMARKED);
+  assert.deepEqual([box.workflow('w').state, box.effects()], ['failed', []]);
+  box.upgrade(refunding('beginCompensation').app);
+  box.call(it.cancel);
+  assert.deepEqual([finishAll(box), box.workflow('w').state], [['refund', 'apology'], 'refused']);
+});
+
+test('upgrade that drops the mark of a waiting step is refused', (t) => {
+  const it = refunding('beginCompensation');
   const box = open(t, it.app);
   box.call(it.start);
   box.finish(box.effects()[0], { error: 'no' });
+  assert.throws(() => box.upgrade(refunding().app), UNMARKED);
+});
+
+test('steps after Cancelled need no mark', (t) => {
+  const it = refunding();
+  const box = open(t, it.app);
+  box.call(it.start);
   box.call(it.cancel);
-  assert.deepEqual(box.effects()[0].args, { to: 'refund' });
+  box.finish(box.effects()[0], { error: 'stopped' });
+  assert.deepEqual([finishAll(box), box.workflow('w').state], [['refund', 'apology'], 'cancelled']);
+});
+
+test('compensation lasts over its own refusals and sleeps, up to its end', (t) => {
+  const it = version(function* (flow, { mail }) {
+    flow.beginCompensation();
+    try {
+      yield* flow.effect(mail, { to: 'refund' });
+    } catch {
+      yield* flow.sleep(1000);
+      yield* flow.effect(mail, { to: 'refund again' });
+    }
+    flow.endCompensation();
+    yield* flow.effect(mail, { to: 'next charge' });
+  });
+  const box = open(t, it.app);
+  box.call(it.start);
+  box.call(it.cancel);
+  box.finish(box.effects()[0], { error: 'the bank is down' });
+  box.advance(1000);
+  assert.deepEqual([finishAll(box), box.workflow('w').state], [['refund again'], 'cancelled']);
 });
 
 /** Returns the rows of a loop that is upgraded in its second round. Each round asks at two places. */
@@ -115,7 +172,9 @@ test('place of changed is the same after a result and after a refusal', (t) => {
         if (changed(flow)) yield* flow.call(add, { v });
         try {
           yield* flow.effect(mail);
-        } catch {}
+        } catch {
+          flow.endCompensation();
+        }
       }
     }
     return version(rounds);

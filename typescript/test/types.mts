@@ -203,6 +203,10 @@ const order = app.workflow('order', function* (flow, { seat }: { seat: string })
   if (position === 0) is<string>()(result.by);
   else is<null>()(result);
   is<number>()((yield* flow.first(...[1, 2].map((ms) => flow.sleep(ms))))[0]);
+  const loser = flow.effect(mail, { seat });
+  yield* flow.first(loser, flow.sleep(5));
+  if (loser.hasSucceeded) is<string>()(loser.result);
+  flow.beginCompensation();
   flow.endCompensation();
   if (flow.changed('more')) yield* flow.again({ seat });
   // @ts-expect-error

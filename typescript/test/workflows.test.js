@@ -326,3 +326,145 @@ test('large integer keeps its value in the journal and in the result', (t) => {
   box.call(it.start, { id: 'w' });
   assert.deepEqual([box.workflow('w').result, box.query(result)], Array(2).fill(2n ** 53n + 1n));
 });
+
+const FAILED_WORK = 'SELECT count(*) FROM outrigger_work WHERE failed_entry';
+
+class Gone extends NotFound {}
+class NoWorkflow extends Refused {}
+
+function raise(error) {
+  throw error;
+}
+
+const MISTAKES = {
+  ConstraintFailed: (tx) => tx.sql('INSERT INTO t VALUES (NULL)'),
+  InvalidValue: (tx) => tx.sql('SELECT ?', Number.NaN),
+  NotFound: (tx) => tx.one('SELECT 1 WHERE 0'),
+  NoWorkflow: (tx, { paid }) => tx.send('nobody', paid, { n: 1 }),
+  TooManyMessages: (tx, { paid, idle }) => {
+    const id = tx.start(idle);
+    for (let n = 0; n <= 1000; n++) tx.send(id, paid, { n });
+  },
+  WorkflowExists: (tx, { idle }) => [1, 2].map(() => tx.start(idle, {}, { id: 'twice' })),
+};
+
+/** The command `book` adds a row and then does `act`. So do the outcome of `pay`, and the only step of `child`. */
+function shop(act, body) {
+  const migrations = { 1: 'CREATE TABLE t (v NOT NULL)' };
+  const it = { app: newApp({ migrations, refusals: [Gone, NoWorkflow] }) };
+  function book(tx) {
+    tx.sql('INSERT INTO t VALUES (1)');
+    act(tx, it);
+  }
+  it.paid = it.app.message('paid');
+  it.book = it.app.command('book', book);
+  it.charge = it.app.effect('charge', () => {});
+  it.pay = it.app.effect('pay', () => {});
+  it.app.outcome('booked', it.pay, book);
+  it.idle = it.app.workflow('idle', function* (flow) {
+    yield* flow.sleep({ days: 1 });
+  });
+  it.child = it.app.workflow('child', function* (flow) {
+    yield* flow.call(it.book);
+  });
+  const main = it.app.workflow('main', function* (flow) {
+    return yield* body ? body(flow, it) : flow.call(it.book);
+  });
+  it.timer = it.app.command('timer', (tx) => tx.after(1000, it.book));
+  it.effect = it.app.command('effect', (tx) => tx.effect(it.pay));
+  it.start = it.app.command('start', (tx) => tx.start(main, {}, { id: 'w' }));
+  it.send = it.app.command('send', (tx, message) => tx.send('w', it.paid, message));
+  return it;
+}
+
+/** Returns three functions, which run `book` as a timer, as an outcome and as a step. */
+function waysToBook(box, it) {
+  box.call(it.timer);
+  box.call(it.effect);
+  return [() => box.advance(1000), () => box.finish(box.effects()[0]), () => box.call(it.start)];
+}
+
+for (const [kind, act] of Object.entries(MISTAKES)) {
+  test(`${kind} makes failed work, and an upgrade does not repeat the step`, (t) => {
+    const it = shop(act);
+    const box = open(t, it.app);
+    for (const run of waysToBook(box, it)) assert.throws(run, new RegExp(`${kind}: `));
+    assert.deepEqual(box.sql(FAILED_WORK), [[3]]);
+    box.upgrade(shop(() => {}).app);
+    assert.deepEqual([box.workflow('w').state, box.sql('SELECT v FROM t')], ['failed', []]);
+  });
+}
+
+test('refusal of the author ends work quietly, whatever its base and its name', (t) => {
+  for (const Kind of [Refused, Gone, NoWorkflow]) {
+    const it = shop(() => raise(new Kind('no')));
+    const box = open(t, it.app);
+    for (const run of waysToBook(box, it)) run();
+    assert.deepEqual([box.workflow('w').state, box.sql('SELECT v FROM t')], ['refused', []]);
+  }
+});
+
+test('refusal of the package fails a workflow in a child, in all, and in a handler', (t) => {
+  for (const body of [
+    (flow, { child }) => flow.child(child),
+    (flow, { book }) => flow.all(flow.sleep(0), flow.call(book)),
+    function* (flow, { book }) {
+      try {
+        yield* flow.call(book);
+      } catch {
+        flow.beginCompensation();
+        yield* flow.call(book);
+      }
+    },
+  ]) {
+    const it = shop(MISTAKES.NotFound, body);
+    const box = open(t, it.app);
+    assert.throws(() => [box.call(it.start), box.advance(0)], /NotFound: .*workflows retry/);
+    assert.equal(box.workflow('w').state, 'failed');
+  }
+});
+
+test('refusal of the package that is compensated ends the workflow', (t) => {
+  const it = shop(MISTAKES.NotFound, function* (flow, { child, charge }) {
+    try {
+      yield* flow.child(child);
+    } catch (error) {
+      flow.beginCompensation();
+      yield* flow.effect(charge);
+      throw error;
+    }
+  });
+  const box = open(t, it.app);
+  box.call(it.start);
+  box.finish(box.effects()[0]);
+  assert.equal(box.workflow('w').state, 'refused');
+});
+
+test('late success wins over a message, which stays first in its queue', (t) => {
+  const it = shop(null, function* (flow, { paid, charge }) {
+    const winner = yield* flow.first(flow.receive(paid), flow.effect(charge));
+    return [winner, (yield* flow.receive(paid)).n, (yield* flow.receive(paid)).n];
+  });
+  const box = open(t, it.app);
+  box.call(it.start);
+  for (const n of [1, 2]) box.call(it.send, { n });
+  box.finish(box.effects()[0], { result: 'receipt' });
+  assert.deepEqual(box.workflow('w').result, [[1, 'receipt'], 1, 2]);
+});
+
+test('late success wins over a refusal, and each step tells of its own', (t) => {
+  const it = shop(null, function* (flow, { charge }) {
+    const steps = [1, 2, 3].map((n) => flow.effect(charge, { n }));
+    const winner = yield* flow.first(...steps);
+    assert.throws(() => steps[0].result, /has no result/);
+    return [winner, steps.map((step) => step.hasSucceeded && step.result)];
+  });
+  const box = open(t, it.app);
+  box.call(it.start);
+  for (const end of [{ error: 'declined' }, { result: 'b' }, { result: 'c' }])
+    box.finish(box.effects()[0], end);
+  assert.deepEqual(box.workflow('w').result, [
+    [1, 'b'],
+    [false, 'b', 'c'],
+  ]);
+});

@@ -73,13 +73,40 @@ class Step(Generic[T_co]):
     ```
     """
 
-    __slots__ = ("_args", "_handled", "_kind", "_kwargs", "_refusal", "_target")
+    __slots__ = ("_args", "_handled", "_kind", "_kwargs", "_read", "_refusal", "_target")
 
     def __init__(self, flow: Flow, kind: str, target: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         self._kind, self._target, self._args, self._kwargs = kind, target, args, kwargs
         self._handled: BaseException | None = None  # In whose `except` or `finally` it is awaited.
         self._refusal: Refused | None = None
+        self._read: Callable[[], T_co] | None = None  # Set when its wait has ended, if it has succeeded.
         flow._unawaited[self] = True
+
+    @property
+    def has_succeeded(self) -> bool:
+        """For a step of `flow.all` or `flow.first` that has ended: whether this step has a result, even if it has lost.
+
+        ```python
+        one, other = flow.effect(charge, 7), flow.effect(charge, 8)
+        await flow.first(one, other)
+        is_paid_twice = one.has_succeeded and other.has_succeeded
+        ```
+        """
+        return self._read is not None
+
+    @property
+    def result(self) -> T_co:
+        """The result of a step that `has_succeeded`.
+
+        ```python
+        payments = [flow.effect(charge, seat) for seat in (7, 8)]
+        await flow.first(*payments)
+        receipts = [it.result for it in payments if it.has_succeeded]
+        ```
+        """
+        if self._read is None:
+            raise TypeError(f"{self} has no result. Await its flow.all or flow.first, and look at has_succeeded first")
+        return self._read()
 
     def __await__(self) -> Generator[Any, Any, T_co]:
         self._handled = sys.exc_info()[1]
@@ -87,6 +114,7 @@ class Step(Generic[T_co]):
         # Under `throw`, a helper would not see what its callers are handling.
         if self._refusal is not None:
             raise self._refusal
+        self._read = lambda: value
         return value  # type: ignore[no-any-return]
 
     def __repr__(self) -> str:
@@ -205,6 +233,8 @@ class Flow:
     def first(self, *steps: Step[T]) -> Step[tuple[int, T]]: ...
     def first(self, *steps: Step[Any]) -> Step[Any]:
         """Returns the position, from 0, and the result of the step that ends first. It cancels the other steps.
+
+        An effect or a child that still succeeds wins over a sleep, a message or a refusal.
 
         ```python
         position, _ = await flow.first(flow.receive(Confirmed), flow.sleep(timedelta(hours=1)))

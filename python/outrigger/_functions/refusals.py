@@ -13,7 +13,8 @@ from .._values.for_clients import read_for_client
 from .._values.names import code_name
 from .transaction import Cancelled, CommandFailed, ConstraintFailed, GivenUp, TimedOut
 
-_DBAPI = f"{__name__.partition('.')[0]}.dbapi"
+_PACKAGE = __name__.partition(".")[0]
+_DBAPI = f"{_PACKAGE}.dbapi"
 
 
 def kind_of(refusal: Refused) -> str:
@@ -21,6 +22,22 @@ def kind_of(refusal: Refused) -> str:
     if type(refusal).__module__ == _DBAPI:
         return (ConstraintFailed if isinstance(refusal, ConstraintFailed) else InvalidValue).__name__
     return type(refusal).__name__
+
+
+def is_by_author(refusal: Refused) -> bool:
+    """Whether it is `Refused` itself or a class of the program, and has not come from a client. Only that ends work quietly."""
+    kind = type(refusal)
+    # Our clients raise `Refused` itself, too, as for a read that has got no answer.
+    module = _raising_module(refusal) if kind is Refused else kind.__module__
+    is_ours = module.partition(".")[0] == _PACKAGE
+    return not is_ours and not is_of_cluster(refusal) and "_outrigger_has_travelled" not in vars(refusal)
+
+
+def _raising_module(error: Exception) -> str:
+    name, link = "", error.__traceback__
+    while link:
+        name, link = link.tb_frame.f_globals.get("__name__", ""), link.tb_next
+    return name
 
 
 def refusal(code: str | None, reason: str, scope: dict[str, Any]) -> Refused:

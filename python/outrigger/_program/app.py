@@ -45,7 +45,7 @@ from .conversation import (
     send,
     tracebacks,
 )
-from .effects import Attempt, ManyEffects, RunningEffect, failure, limits, success
+from .effects import Attempt, ManyEffects, RunningEffect, failure, fresh_context, limits, success
 
 # pyright: reportPrivateUsage=false
 
@@ -186,7 +186,7 @@ class App:
         """`function(effect, …)` acts outside, on the leader's node. It can be `async`.
 
         The `async` effects of a process share one event loop, so they can share a client.
-        After an exception, it is tried again: by default, for ever. `Refused` gives it up.
+        After an exception, it is tried again: by default, for ever. `RetryLater` says when, and `Refused` gives it up.
 
         With `at_once` (1 to 1000, by default 8), `per_second` or `timeout`, many run in one process:
         `async` effects in its event loop, which they must not block, and other effects in threads.
@@ -313,7 +313,7 @@ class App:
                 self._begin(request, effects := effects or ManyEffects(), answers)
                 continue
             answer = (self._hello(request) if request.op == "hello"
-                      else self._perform(request) if request.op == "perform"
+                      else fresh_context().run(self._perform, request) if request.op == "perform"
                       else self._inspect(request) if request.op == "inspect"
                       else {"error": f"a program with tables has no operation {request.op}"})
             send(answers, {"id": request.id, **answer})
@@ -344,7 +344,8 @@ class App:
         tables: dict[str, Any] = {
             **self._migrations, "commands": {}, "queries": {}, "schemas": shared,
             "functions": {kind: [name for name, it in self._kinds.items() if it == kind] for kind in ("timer", "outcome", "effect")},
-            "schedules": self._schedules, "edition": _EDITION, "lacks_models": "sqlalchemy" not in sys.modules,
+            "schedules": self._schedules, "edition": _EDITION, "level": levels.HIGHEST,
+            "lacks_models": "sqlalchemy" not in sys.modules,
             "flaws": [flaw for _, it in described for flaw in it.flaws]}
         for (kind, it), args, result in zip(public, schemas[::2], schemas[1::2]):
             tables["commands" if kind == "command" else "queries"][it.name] = {

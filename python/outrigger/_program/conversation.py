@@ -13,12 +13,12 @@ from .._base.errors import Refused, _text_of
 from .._base.tracebacks import Tracebacks, traceback_of
 from .._functions.asks import Asks
 from .._functions.flow import Journal, Proof
-from .._functions.refusals import kind_of
+from .._functions.refusals import is_by_author, kind_of
 from .._functions.transaction import NotFound
 from .._values.arguments import encode, short_text
 from .._values.attributes import write_attributes
 from .._values.for_clients import write_for_client
-from .levels import runs_on_each_copy
+from .levels import names_author, runs_on_each_copy
 
 _SHORTAGES = (errno.EIO, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOSPC)
 tracebacks = Tracebacks()
@@ -79,10 +79,14 @@ class Conversation:
 
     def _failed(self, error: Exception) -> dict[str, Any]:
         request = self._request
-        # Work that is refused is dropped. A row that is missing may be a bug. A workflow can handle both.
-        is_bug = isinstance(error, NotFound) and request.work and request.kind != "step"
+        # A missing row may be a bug. As an error, it is kept at each level, with its traceback. A workflow can handle it.
+        is_named = names_author(request.level)
+        is_bug = (isinstance(error, NotFound) and request.work and request.kind != "step"
+                  and not (is_named and is_by_author(error)))
         if isinstance(error, Refused) and not is_bug:
             data = write_attributes(error) if request.kind == "step" else {}
+            if request.work and is_named:
+                data = {**data, "by_author": is_by_author(error)}
             if request.kind in ("command", "query") and not request.work:
                 try:
                     data = write_for_client(error)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import decimal
 import functools
 import inspect
 import math
@@ -18,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 from .._base.effect import Effect
 from .._base.errors import Refused, Unavailable, _text_of
 from .._base.tracebacks import Tracebacks, members, traceback_of
+from .._functions.refusals import is_by_author
 from .._functions.transaction import MILLISECOND, QueryFailed
 from .._values import carrier
 from .._values.arguments import Function, encode, short_text
@@ -30,6 +32,32 @@ if TYPE_CHECKING:
 
 _MAX_AT_ONCE = 1000
 _attempt: contextvars.ContextVar[Attempt] = contextvars.ContextVar("attempt")  # That of the running task.
+
+
+class RetryLater(Exception):
+    """Raise it in an effect to say when the next try comes: after a second at least, and a day at most.
+
+    ```python
+    raise RetryLater(timedelta(seconds=30), "the bank has answered 429")
+    ```
+    """
+
+    def __init__(self, delay: timedelta, reason: str = "the effect has asked for a pause") -> None:
+        if not isinstance(delay, timedelta):
+            raise TypeError(f"RetryLater needs a timedelta, such as timedelta(seconds=30), not {delay!r}")
+        super().__init__(delay, reason)
+        self._delay, self._reason = delay, reason
+
+    def __str__(self) -> str:
+        return str(self._reason)  # A program may pass the error that it has caught.
+
+
+def fresh_context() -> contextvars.Context:
+    """Returns a copy of the program's context for one attempt. Call it in the thread that reads the requests."""
+    context = contextvars.copy_context()
+    # A copy would share the settings of `decimal`, which a function changes in place.
+    context.run(decimal.setcontext, decimal.getcontext().copy())
+    return context
 
 
 class RunningEffect(Effect):
@@ -77,12 +105,16 @@ def success(function: Function, effect: RunningEffect, result: object) -> dict[s
 
 def failure(effect: Effect, error: BaseException, log: Callable[[BaseException], object]) -> dict[str, Any]:
     """Returns the answer for an effect that has raised an exception."""
-    for it in members(error):
-        if isinstance(it, Refused) and not isinstance(it, (Unavailable, QueryFailed)):
-            return {"result": {"refused": short_text(_text_of(it))}}
+    if refusals := [it for it in members(error) if isinstance(it, Refused) and not isinstance(it, (Unavailable, QueryFailed))]:
+        mistakes = [it for it in refusals if not is_by_author(it)]
+        result = {"refused": short_text(_text_of((mistakes or refusals)[0]))}
+        return {"result": result, "by_author": False} if mistakes else {"result": result}
+    end = {"error": short_text(f"{type(error).__name__}: {_text_of(error)}"), "traceback": traceback_of(error)}
+    if delays := [it._delay for it in members(error) if isinstance(it, RetryLater)]:
+        return {**end, "retry_after_ms": -(-max(delays) // MILLISECOND)}
     if effect.attempt <= 1:  # One stack is enough.
         log(error)
-    return {"error": short_text(f"{type(error).__name__}: {_text_of(error)}"), "traceback": traceback_of(error)}
+    return end
 
 
 class Attempt:
@@ -92,6 +124,7 @@ class Attempt:
                  answer: Callable[[dict[str, Any]], None]) -> None:
         self.function, self.effect, self.args, self.answer = function, effect, args, answer
         self.timeout_ms, self.began = timeout_ms, time.monotonic()
+        self.context = fresh_context()
         # The calls that it has given to threads, and that have not ended. Each has the future that a task can await.
         self.threads: dict[Future[Any], asyncio.Future[Any]] = {}
 
@@ -107,7 +140,7 @@ class Attempt:
             self.answer(end)
 
     def call(self) -> Any:
-        return self.function.function(self.effect, **self.args)
+        return self.context.run(self.function.function, self.effect, **self.args)
 
 
 class ManyEffects:
@@ -151,10 +184,10 @@ class ManyEffects:
     def _give_to_loop(self, attempt: Attempt, coroutine: Any) -> None:
         with self._starting:
             loop = self._loop = self._loop or _start_loop()
-        loop.call_soon_threadsafe(self._start_task, loop, attempt, coroutine)
+        loop.call_soon_threadsafe(self._start_task, loop, attempt, coroutine, context=attempt.context)
 
     def _start_task(self, loop: asyncio.AbstractEventLoop, attempt: Attempt, coroutine: Any) -> None:
-        _attempt.set(attempt)  # Each callback has a context of its own, and the task gets a copy.
+        _attempt.set(attempt)  # This callback has the context of the attempt, and the task gets a copy.
         task, timer = loop.create_task(coroutine), None
         if attempt.timeout_ms is not None:
             timer = loop.call_at(attempt.began + attempt.timeout_ms / 1000, task.cancel)

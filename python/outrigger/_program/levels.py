@@ -12,11 +12,18 @@ from .._values.sql import Values
 _LEVEL_OF_EXACT_TYPES = 8
 _LEVEL_OF_RESULTS = 9
 _LOWEST_NEW_LEVEL = 14
+_LEVEL_OF_MISTAKES = 15
+HIGHEST = 15
 
 
 def runs_on_each_copy(kind: str, level: int) -> bool:
     """A query has no level, and workflows are younger than such entries."""
     return level < _LEVEL_OF_RESULTS and kind in ("command", "timer", "outcome")
+
+
+def names_author(level: int) -> bool:
+    """Whether the node wants to hear who has raised a refusal, and keeps the work unless the author has."""
+    return level >= _LEVEL_OF_MISTAKES
 
 
 def rules_for_each_copy(level: int, times: str | None) -> Values:

@@ -6,6 +6,7 @@ the function can catch neither a mistake of its own nor a difference from the jo
 
 from __future__ import annotations
 
+import functools
 import sys
 from types import CoroutineType
 from typing import Any
@@ -156,6 +157,10 @@ class _Replay:
         return False
 
     def _outcome(self, asked: Step[Any], steps: tuple[Step[Any], ...], wait: Wait) -> tuple[Any, Refused | None]:
+        for step, stored in zip(steps, wait.steps):
+            if asked._kind in _GROUPS and not stored.refused:
+                # Only on demand, so that a result which nobody reads need not fit this version.
+                step._read = functools.partial(self._checked, step, _steps.read_value, step, stored, self._rules)
         if asked._kind == "all":
             for step, stored in zip(steps, wait.steps):
                 if stored.refused:

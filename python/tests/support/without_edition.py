@@ -19,6 +19,9 @@ class WithoutEdition(Sandbox):
                 request.workflow.edition = None
             App._run(app, request, requests, answers, report)
 
+        if "start" in order:  # The node then guesses what is compensation, as it did for those.
+            order["start"][0]["level"] = 14
+
         app = new_app or self._app
         with mock.patch.object(app, "_run", run):
             super()._order(new_app, **order)
