@@ -44,6 +44,7 @@ MOVING_WORK = f"""
     UNION ALL SELECT DISTINCT 'sweep_' || error FROM due
         WHERE error NOT IN {tuple(OWN_REFUSALS)} AND 'sweep_' || error NOT IN (
             SELECT name FROM outrigger_work WHERE failed_entry NOTNULL)"""
+RACING_CHARGES = "SELECT args FROM outrigger_effects WHERE name = 'pay'"
 FAILED_TIMERS = """
     SELECT DISTINCT name, args FROM outrigger_work WHERE failed_entry NOTNULL AND workflow ISNULL"""
 
@@ -114,7 +115,8 @@ def let_rivals_win(cluster: Cluster, bank: Bank, races: list[Program]) -> None:
     until_none("the rival has not won", lambda: workflows - set(cluster.column(select)))
 
 
-def fail_over_amid(cluster: Cluster, customers: Customers, programs: list[Program]) -> None:
+def fail_over_amid(cluster: Cluster, customers: Customers, programs: list[Program]) -> int:
+    """Returns the term of the new leader."""
     half = len(customers.answers) + len(programs) // 2
     with ThreadPoolExecutor(1) as pool:
         beginning = pool.submit(customers.begin, programs)
@@ -122,7 +124,9 @@ def fail_over_amid(cluster: Cluster, customers: Customers, programs: list[Progra
         node = cluster.kill_leader()
         beginning.result()
     cluster.call("interrupt", stop=[], cancel=[])  # Only a new leader answers.
+    term = cluster.term()  # The killed node would at first tell its old term.
     cluster.outrigger("start", node)
+    return term
 
 
 def await_tick(cluster: Cluster, after: float, before: float) -> None:
@@ -145,7 +149,7 @@ def repeat_wrong_time(cluster: Cluster) -> None:
 
 
 def disturb(cluster: Cluster, bank: Bank, programs: list[Program]) -> bool:
-    """Runs the programs until all rest. Returns whether the second leader has stayed."""
+    """Runs the programs until all rest. Returns whether one leader has seen the races end."""
     customers = Customers(cluster)
     races = [it for it in programs if it.rival != "none"]
     steady_races = [it for it in races if not it.loses_leader]
@@ -155,21 +159,22 @@ def disturb(cluster: Cluster, bank: Bank, programs: list[Program]) -> bool:
 
     let_rivals_win(cluster, bank, [it for it in races if it.loses_leader])
     attempts = bank.attempts.copy()
-    fail_over_amid(cluster, customers, [it for it in programs if it.rival == "none"])
-    term = cluster.term()
+    term = fail_over_amid(cluster, customers, [it for it in programs if it.rival == "none"])
     await_attempts(bank, steady_races, attempts)
 
     cluster.set_clocks(JUMP_S)
     await_tick(cluster, time.time() + JUMP_S / 2, time.time() + 2 * JUMP_S)
     let_rivals_win(cluster, bank, steady_races)
     bank.release(*(payment for it in races for payment in it.payments()))
+    until_none("no answer", lambda: cluster.column(RACING_CHARGES))
+    is_steady = cluster.term() <= term
     customers.begin(programs)
 
     correct_clocks(cluster)
     customers.begin(programs)
     repeat_wrong_time(cluster)
     until_none("this work does not rest", lambda: cluster.column(MOVING_WORK))
-    return cluster.term() == term
+    return is_steady
 
 
 # --- The verdict ---------------------------------------------------------------------------------
