@@ -84,7 +84,7 @@ fn slow_simulated_clusters_with_tables_survive_faults_and_migrations() {
 /// The simulated operator must wipe no disk while a voter waits to start over, or the cluster would lose its majority.
 #[test]
 fn slow_simulation_damages_no_disk_while_a_voter_waits_to_start_over() {
-    for seed in [4, 5] {
+    for seed in [2, 3] {
         let report = run(seed, &Plan::of(seed, 60).with_versions(), false).unwrap();
         assert!(report.coverage.seen.contains_key("nodes that started over for lack of a version"));
     }

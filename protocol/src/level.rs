@@ -19,6 +19,7 @@
 //! | 12 | for tables: workflows, the edits for workflows and timers, and effects whose id follows from their cause |
 //! | 13 | for tables: editions, steps of 256 KiB, pauses, rollbacks, keys of effects, and corrected rules for workflows, values and SQL |
 //! | 14 | for tables: the functions of SQL that make ordinary arithmetic on amounts exact. The entries for the fence and for commits, and format 10 of the session table |
+//! | 15 | for tables: a refusal that the author has not raised makes failed work, a late success wins a race, timers take turns with commands, and a corrected clock repeats nothing |
 
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +27,7 @@ use serde::{Deserialize, Serialize};
 pub type Level = u16;
 
 /// Highest level that this build knows.
-pub const KNOWN: Level = 14;
+pub const KNOWN: Level = 15;
 
 /// Lowest level at which entries are written. A leader that finds a lower one raises it to this level with one entry.
 pub const FLOOR: Level = 14;

@@ -209,3 +209,14 @@ def test_step_that_has_lost_has_no_result(shop_with: Any) -> None:
     )
     with pytest.raises(TypeError, match="has no result.*has_succeeded"):
         shop.start()
+
+
+def test_child_fails_by_itself_if_all_raises_another_refusal_in_its_place(shop_with: Any) -> None:
+    shop = shop_with(
+        "try:\n await flow.all(flow.call(reserve, 0), flow.child(child))\n"
+        "except SoldOut:\n return 'sold out'",
+        BROKEN,
+    ).start()
+    with pytest.raises(RuntimeError, match="NoWorkflow"):
+        settle(shop)
+    assert (shop.end, failed_work(shop)) == (("done", "sold out"), ["child"])

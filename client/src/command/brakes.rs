@@ -34,7 +34,7 @@ pub(crate) struct Target {
     /// All effects
     #[arg(long)]
     effects: bool,
-    /// The workflows, effects and timers that this version has begun or continued
+    /// The workflows, effects and timers that this version has created, and the older workflows that have taken a step in it
     #[arg(long, value_name = "VERSION")]
     version: Option<Meant>,
 }
@@ -198,9 +198,9 @@ async fn work_left_by(client: &Client, bad: Version) -> Option<String> {
     let doubts = selection.doubts().await.ok()?;
     Some(match selection.counts().await.ok()? {
         Some(counts) => format!(
-            "The work that it has begun goes on with its arguments ({counts}). To see it: outrigger drop --version {bad}{doubts}"
+            "The work that it has created goes on with its arguments ({counts}). To see it: outrigger drop --version {bad}{doubts}"
         ),
-        None => format!("No work that it has begun waits{doubts}"),
+        None => format!("No work that it has created waits{doubts}"),
     })
 }
 

@@ -193,14 +193,14 @@ pub(crate) enum Verb {
     /// It needs no files and no dry run. The tables stay as they are. The version that is taken back comes
     /// again only with `upgrade`. A repetition changes nothing. Needs the role admin.
     Rollback(super::brakes::Back),
-    /// Drop the workflows, effects and timers that a bad version has begun
+    /// Drop the workflows, effects and timers that a bad version has created
     ///
     /// Without --yes, it only shows them. Neither an outcome function nor a compensation runs for them.
     /// Needs the role admin.
     Drop(super::selection::Drop),
     /// List, retry, drop or resume effects, such as mails
     Effects {
-        /// List only those that this version has begun
+        /// List only those that this version has created
         #[arg(long, value_name = "VERSION")]
         version: Option<super::selection::Meant>,
         #[command(subcommand)]
@@ -210,7 +210,7 @@ pub(crate) enum Verb {
     ///
     /// The list also has the timers and outcomes that have failed.
     Timers {
-        /// List only those that this version has begun
+        /// List only those that this version has created
         #[arg(long, value_name = "VERSION")]
         version: Option<super::selection::Meant>,
         #[command(subcommand)]

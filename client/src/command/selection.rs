@@ -24,6 +24,7 @@ const SHOWN_ROWS: usize = 50;
 const SHOWN_CHARS: usize = 120;
 /// Work can queue more work while it is dropped, so a drop looks again, up to so many times.
 const ROUNDS: usize = 10;
+const CHOOSE: &str = "Some of this work may be right and needed, so add --name with the functions whose work is wrong, or --all";
 const WHOLE: &str = "--output json has all, with their whole arguments";
 
 /// A value of `--version`.
@@ -101,16 +102,19 @@ type Work = BTreeMap<List, Vec<Item>>;
 /// Arguments of `drop`.
 #[derive(Args, Debug)]
 pub(crate) struct Drop {
-    /// The version that has begun the work, as `log` names it. rolled-back stands for that of the last rollback
+    /// The version that has created the work, as `log` names it. rolled-back stands for that of the last rollback
     #[arg(long, value_name = "VERSION")]
     version: Meant,
     /// Only the work of these functions
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     name: Vec<String>,
-    /// Also the workflows that another version has begun, and this one has continued
+    /// The work of all functions, also harmless work such as a timer that ends a login
+    #[arg(long, conflicts_with = "name")]
+    all: bool,
+    /// Also the older workflows that have taken a step in this version
     #[arg(long)]
     continued: bool,
-    /// Drop it. Otherwise it is only shown
+    /// Drop it, which needs --name or --all. Otherwise it is only shown
     #[arg(long)]
     yes: bool,
 }
@@ -323,7 +327,7 @@ impl<'a> Selection<'a> {
             // Writing to a string cannot fail.
             let _ = write!(
                 text,
-                "\nWorkflows that another version has begun, and this one has continued: {continued}. --continued selects them, too"
+                "\nOlder workflows that have taken a step in this version: {continued}. --continued selects them, too"
             );
         }
 
@@ -413,24 +417,29 @@ fn summary(work: &Work) -> Option<String> {
 
 impl Drop {
     pub(super) async fn run(self, client: &Client) -> Result<Report, CliError> {
-        let Self { version, name, continued, yes } = self;
+        let Self { version, name, all, continued, yes } = self;
+        let is_chosen = all || !name.is_empty();
         let selection = Selection {
             names: name,
             with_continued: continued,
             ..Selection::of(client, version).await?
         };
-        if yes {
+        if yes && is_chosen {
             return drop_all(&selection).await;
         }
         let version = selection.version;
 
         let work = selection.plan().await?;
-        let text = summary(&work).map_or_else(
-            || format!("No such work of version {version} waits"),
-            |table| {
+        let text = match summary(&work) {
+            None => format!("No such work of version {version} waits"),
+            Some(table) if yes => {
+                return Err(failure(&format!("nothing was dropped. {CHOOSE}:\n\n{table}")));
+            }
+            Some(table) if is_chosen => {
                 format!("{table}\n\nNothing was changed. To drop this work, add --yes. {WHOLE}")
-            },
-        );
+            }
+            Some(table) => format!("{table}\n\nNothing was changed. {CHOOSE}, and --yes. {WHOLE}"),
+        };
         Ok(Report::new(text + &selection.doubts().await?, json!(work)))
     }
 }
@@ -481,11 +490,11 @@ async fn drop_all(selection: &Selection<'_>) -> Result<Report, CliError> {
     };
     let parked = parked.count(List::Workflows).await?;
     lines.extend((parked > 0).then(|| {
-        format!("Parked workflows: {parked}. After `outrigger workflows retry --version {version} --continued`, each asks for its dropped step again. \
+        format!("Parked workflows: {parked}. After `outrigger workflows retry --version {version} --continued --parked`, each asks for its dropped step again. \
                  But if that was one of several steps of a wait, it has failed")
     }));
     lines.extend(left.iter().map(|left| {
-        format!("The version keeps beginning work ({left}). Take it back, or run `outrigger pause --version {version}` first")
+        format!("The version keeps creating work ({left}). Take it back, or run `outrigger pause --version {version}` first")
     }));
 
     let mut json = json!(work);
@@ -514,7 +523,7 @@ pub(super) async fn set_pause(
     let counts = selection.counts().await?.unwrap_or_else(|| "none waits".to_owned());
     let text = match (is_news, is_paused) {
         (true, true) => format!(
-            "Success! Paused the work that version {version} has begun or continued ({counts})\n\
+            "Success! Paused the work that version {version} has created, and the older workflows that have taken a step in it ({counts})\n\
              The timeouts of workflows run on. To go on: outrigger resume --version {version}"
         ),
         (true, false) => format!("Success! Resumed the work of version {version} ({counts})"),

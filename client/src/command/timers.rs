@@ -28,7 +28,7 @@ pub(crate) enum Action {
     List,
     /// Run failed work again now. A new version of the program does that by itself
     ///
-    /// Exit code 1 if it fails again, or if the program refuses it.
+    /// Exit code 1 if it fails again, or if the program refuses it. Only `workflows retry` repeats a step whose refusal a workflow has not caught.
     Retry(Which),
     /// Forget failed work, without running it
     Drop(Which),

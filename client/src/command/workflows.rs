@@ -41,10 +41,10 @@ struct Filter {
     /// Only those whose id begins with this text
     #[arg(long)]
     prefix: Option<String>,
-    /// Only those that this version has begun
+    /// Only those that this version has started
     #[arg(long, value_name = "VERSION")]
     version: Option<Meant>,
-    /// With --version: also those that it has only continued
+    /// With --version: also the older ones that have taken a step in it
     #[arg(long, requires = "version")]
     continued: bool,
     /// Most workflows that are shown
@@ -83,7 +83,9 @@ enum Action {
     /// Raise Cancelled in a workflow, so that it can compensate
     Cancel(Id),
     /// Let a failed or parked workflow go on. Exit code 1 if it fails again
-    Retry(Which),
+    ///
+    /// If the workflow has not caught the refusal of a step, that step runs again.
+    Retry(Retry),
     /// Let a workflow rest until `retry`. No upgrade is refused for it
     Park(Id),
     /// End a workflow at once, without its compensation
@@ -103,12 +105,21 @@ struct Which {
     /// As in the list
     #[arg(required_unless_present = "version")]
     id: Option<String>,
-    /// All that this version has begun. `delete` then takes only the dropped ones
+    /// All that this version has started. `delete` then takes only the dropped ones
     #[arg(long, value_name = "VERSION", conflicts_with = "id")]
     version: Option<Meant>,
-    /// With --version: also those that it has only continued
+    /// With --version: also the older ones that have taken a step in it
     #[arg(long, requires = "version")]
     continued: bool,
+}
+
+#[derive(Args, Debug)]
+struct Retry {
+    #[command(flatten)]
+    which: Which,
+    /// With --version: only the parked ones, so that no refused step runs again
+    #[arg(long, requires = "version")]
+    parked: bool,
 }
 
 /// The fields are the columns of [`COLUMNS`].
@@ -174,15 +185,12 @@ impl Which {
         self,
         client: &Client,
         action: Bulk,
+        states: &'static str,
     ) -> Result<Result<Id, Report>, CliError> {
         let Some(version) = self.version else {
             return Ok(Ok(Id { id: self.id.unwrap_or_default() }));
         };
-        let (verb, states) = if action == Bulk::RetryWorkflows {
-            ("Retried", "state IN ('failed', 'parked')")
-        } else {
-            ("Deleted", "state = 'dropped'")
-        };
+        let verb = if action == Bulk::RetryWorkflows { "Retried" } else { "Deleted" };
         let mut selection = Selection::of(client, version).await?;
         selection.with_continued = self.continued;
         selection.of_workflows = states;
@@ -200,16 +208,22 @@ impl Workflows {
             Action::Show(Id { id }) => return show(client, &id).await,
             Action::Send { to, name, json } => (to, edits::Action::Send(name, json)),
             Action::Cancel(id) => (id, edits::Action::Cancel),
-            Action::Retry(which) => match which.one_or_all(client, Bulk::RetryWorkflows).await? {
-                Ok(id) => (id, edits::Action::Retry),
-                Err(report) => return Ok(report),
-            },
+            Action::Retry(Retry { which, parked }) => {
+                let states =
+                    if parked { "state = 'parked'" } else { "state IN ('failed', 'parked')" };
+                match which.one_or_all(client, Bulk::RetryWorkflows, states).await? {
+                    Ok(id) => (id, edits::Action::Retry),
+                    Err(report) => return Ok(report),
+                }
+            }
             Action::Park(id) => (id, edits::Action::Park),
             Action::Drop(id) => (id, edits::Action::Drop),
-            Action::Delete(which) => match which.one_or_all(client, Bulk::DeleteWorkflows).await? {
-                Ok(id) => (id, edits::Action::Delete),
-                Err(report) => return Ok(report),
-            },
+            Action::Delete(which) => {
+                match which.one_or_all(client, Bulk::DeleteWorkflows, "state = 'dropped'").await? {
+                    Ok(id) => (id, edits::Action::Delete),
+                    Err(report) => return Ok(report),
+                }
+            }
         };
         let (is_retry, needs_function) = (
             action == edits::Action::Retry,
@@ -246,7 +260,7 @@ impl Workflows {
             let _ = write!(text, ": {}", cell(error, usize::MAX));
         }
         if needs_function && !is_retry && ["failed", "parked"].contains(&state) {
-            text.push_str("\n`outrigger workflows retry` lets it go on. A failed workflow also goes on with the next version");
+            text.push_str("\n`outrigger workflows retry` lets it go on. The next version also tries a failed workflow again");
         }
         Ok(Report::new(text, after).with_exit_code(has_failed.into()))
     }

@@ -259,7 +259,8 @@ impl Trial {
 
     /// The node limits each call of a program with tables. Their migrations can take long.
     async fn run_batch(&self, request: RunRequest) -> Result<Ran> {
-        self.call(self.machine.client.run(within(MAX_DEADLINE), BOOT, request)).await
+        // The future is large, and those of all callers would be, too.
+        Box::pin(self.call(self.machine.client.run(within(MAX_DEADLINE), BOOT, request))).await
     }
 
     /// Lets its tables execute and commit writes of the log.

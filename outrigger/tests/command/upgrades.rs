@@ -1,6 +1,6 @@
 //! What an operator needs for an upgrade: the release that each node runs, and a hold of the level.
 
-use protocol::level::FLOOR;
+use protocol::level::{FLOOR, KNOWN};
 use protocol::release::NUMBER;
 use serde_json::Value;
 
@@ -41,14 +41,14 @@ fn hold_is_shown_until_the_last_node_lets_go() {
     cluster.control(&["level", "hold"]);
     cluster.until_told(
         STATUS,
-        &format!("level {FLOOR} is held by node1, node2, node3. To let go, run"),
+        &format!("level {KNOWN} is held by node1, node2, node3. To let go, run"),
     );
 
     for node in [1, 2] {
         succeed(&["level", "release", "--data", &directory(node)]);
     }
     let by_the_third = &format!(
-        "node1, node2, node3: level {FLOOR} is held by node3. To let go, run `outrigger \
+        "node1, node2, node3: level {KNOWN} is held by node3. To let go, run `outrigger \
                         level release` there. No hold is known of node1, node2"
     );
     cluster.until_told(STATUS, by_the_third);
@@ -58,7 +58,7 @@ fn hold_is_shown_until_the_last_node_lets_go() {
     cluster.client(&["put", "a", "1"]);
     cluster.until_told(STATUS, by_the_third);
     let metrics = ask(&cluster, 1, "GET /metrics", &[], "").body;
-    for line in [&format!("outrigger_level {FLOOR}"), "outrigger_level_held{name=\"node3\"} 1"] {
+    for line in [&format!("outrigger_level {KNOWN}"), "outrigger_level_held{name=\"node3\"} 1"] {
         assert!(metrics.lines().any(|it| it == line), "{line}: {metrics}");
     }
 

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use protocol::level::{FLOOR, KNOWN};
 use raft::consensus::{Config, NodeId};
 use raft::membership::autopilot::Policy;
 use rand::RngExt;
@@ -82,8 +81,6 @@ pub struct Plan {
     /// The planted violation, if any.
     pub plant: Option<PlantedBug>,
 }
-
-const _: () = assert!(KNOWN == FLOOR, "let the simulator use the new level");
 
 impl Plan {
     /// Returns the plan of a seed, with faults for this many simulated seconds.

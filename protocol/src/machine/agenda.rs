@@ -100,6 +100,10 @@ pub struct Event {
     /// That effect was given up, or dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// That effect was given up although its function has not asked for that, so operators must hear of it. Only for a program with tables.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub has_failed: bool,
     /// The cluster's time was set back by this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub back_ms: Option<u64>,
@@ -146,6 +150,12 @@ impl Event {
     pub fn outcome(id: &str, outcome: Worded<String>) -> Self {
         let (result, error) = outcome.map_or_else(|it| (None, Some(it)), |it| (Some(it), None));
         Self { effect: Some(id.to_owned()), result, error, ..Self::default() }
+    }
+
+    /// The effect with this id has failed at its last try.
+    #[doc(hidden)]
+    pub fn exhausted(id: &str, error: String) -> Self {
+        Self { has_failed: true, ..Self::outcome(id, Err(error)) }
     }
 
     /// The cluster's time was set back.
@@ -219,6 +229,10 @@ pub enum Attempt {
     Failed(String),
     /// The effect no longer waits.
     Gone,
+    /// It has failed, and gets no further try.
+    Exhausted(String),
+    /// It must be repeated after this many milliseconds, as its function has said.
+    Postponed(String, u64),
 }
 
 #[cfg(test)]

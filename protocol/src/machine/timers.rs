@@ -63,6 +63,9 @@ pub struct Listing {
     pub unlogged: Vec<Work>,
     /// The schedules of a program with tables whose next time the log does not have yet.
     pub plans: Vec<Plan>,
+    /// Whether the state machine runs the failed work of earlier versions again by itself, whenever it is woken.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub retries_itself: bool,
 }
 
 /// The next time of a schedule. Only the leader computes it, so the nodes need not agree on time zones.

@@ -53,6 +53,17 @@ pub struct RunRequest {
     pub holds_effects: bool,
     /// For a dry run of one entry: whether the answer has its [recorded changes](super::recorded_changes).
     pub records_changes: bool,
+    /// The earlier batches whose result entries come after the first entry of this one, the oldest first.
+    pub overlapping: Vec<EarlierBatch>,
+}
+
+/// A batch of this leader. The entries before its result entry have arrived before the batch had ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierBatch {
+    /// Its first entry.
+    pub first_index: u64,
+    /// Its result entry.
+    pub result_index: u64,
 }
 
 /// A pause that the log has.

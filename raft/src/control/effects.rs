@@ -17,6 +17,8 @@ use crate::consensus::Index;
 
 const FIRST_PAUSE_MS: u64 = 1_000;
 const LONGEST_PAUSE_MS: u64 = 5 * 60 * 1_000;
+/// A longer pause that an effect asks for is more likely a mistake, such as a time in place of a delay.
+const LONGEST_ASKED_PAUSE_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Timers can add any number of effects. A receiver that is down must not hide those of the others.
 const MAX_TRACKED_OF_A_NAME: usize = 2 * MAX_WAITING_EFFECTS;
 const MAX_TRACKED: usize = 10 * MAX_WAITING_EFFECTS;
@@ -212,15 +214,18 @@ impl Effects {
             .retain(|name, at_us| paces.contains_key(name) && *at_us + CATCH_UP_US > now_ms * 1000);
         self.paces = Some(paces);
         for (position, attempt) in withdrawn {
-            let outcome = match attempt {
+            let id = format!("{}-{}", position.0, position.1);
+            let event = match attempt {
                 _ if self.running.contains_key(&position) || self.has_outcome(position) => continue,
-                Attempt::Done(result) => Ok(result),
-                Attempt::GivenUp(reason) | Attempt::Failed(reason) => Err(reason),
+                Attempt::Done(result) => Event::outcome(&id, Ok(result)),
+                Attempt::GivenUp(reason)
+                | Attempt::Failed(reason)
+                | Attempt::Postponed(reason, _) => Event::outcome(&id, Err(reason)),
+                Attempt::Exhausted(reason) => Event::exhausted(&id, reason),
                 Attempt::Gone => continue,
             };
             self.remove(position);
-            let id = format!("{}-{}", position.0, position.1);
-            self.ended.insert(position, Event::outcome(&id, outcome));
+            self.ended.insert(position, event);
         }
     }
 
@@ -329,22 +334,34 @@ impl Effects {
         };
         let queue = self.queues.entry(tracked.summary.name.clone()).or_default();
         queue.running -= 1;
-        let outcome = match attempt {
-            Attempt::Done(result) => Ok(result),
-            Attempt::GivenUp(reason) => Err(reason),
+        let id = &tracked.summary.id;
+        let event = match attempt {
+            Attempt::Done(result) => Event::outcome(id, Ok(result)),
+            Attempt::GivenUp(reason) => Event::outcome(id, Err(reason)),
+            Attempt::Exhausted(reason) => Event::exhausted(id, reason),
             Attempt::Failed(reason) => {
                 let pause_ms =
                     (FIRST_PAUSE_MS << (tracked.attempts - 1).min(16)).min(LONGEST_PAUSE_MS);
                 let jitter_ms =
                     self.paces.as_ref().map_or(0, |_| scatter(position, now_ms) % (pause_ms / 4));
-                (tracked.due_ms, tracked.error) = (now_ms + pause_ms - jitter_ms, Some(reason));
-                queue.idle.insert((tracked.due_ms, position));
-                self.failing.insert(position);
-                return;
+                return self.try_again(position, reason, now_ms + pause_ms - jitter_ms);
+            }
+            Attempt::Postponed(reason, pause_ms) => {
+                let pause_ms = pause_ms.clamp(FIRST_PAUSE_MS, LONGEST_ASKED_PAUSE_MS);
+                return self.try_again(position, reason, now_ms + pause_ms);
             }
             Attempt::Gone => return self.remove(position),
         };
-        self.ended.insert(position, Event::outcome(&tracked.summary.id, outcome));
+        self.ended.insert(position, event);
+    }
+
+    fn try_again(&mut self, position: Position, error: String, due_ms: u64) {
+        let tracked = self.waiting.get_mut(&position).expect("its attempt has just ended");
+        (tracked.due_ms, tracked.error) = (due_ms, Some(error));
+
+        let queue = self.queues.get_mut(&tracked.summary.name).expect("it has run in a queue");
+        queue.idle.insert((due_ms, position));
+        self.failing.insert(position);
     }
 
     /// Ends the pause of one effect, or of all.

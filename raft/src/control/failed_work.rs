@@ -78,7 +78,7 @@ impl FailedWork {
 /// `begin` is the first entry of the newest version.
 fn due(listing: &Listing, begin: Index) -> impl Iterator<Item = Event> {
     let errors = listing.unlogged.iter().map(|it| Event::error_of(&it.id, it.error_text()));
-    let old = listing.failed.iter().filter(move |it| it.index < begin.0);
+    let old = listing.failed.iter().filter(move |it| it.index < begin.0 && !listing.retries_itself);
     let plans = listing.plans.iter().map(|plan| {
         let mut event = Event::default();
         event.plan = Some(plan.clone());

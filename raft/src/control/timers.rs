@@ -33,6 +33,8 @@ const ROUND_MS: u64 = 2_000;
 const RELIST_MS: u64 = 1_000;
 /// A state that stays due for this long is shown.
 const RESTLESS_MS: u64 = 10_000;
+/// The same for tables. Their long jobs need no pauses, so only a job that seems endless is shown.
+const RESTLESS_TABLES_MS: u64 = HOUR_MS;
 
 /// What this node knows about the agenda as the leader of one term.
 #[derive(Debug, Default)]
@@ -329,7 +331,8 @@ impl Timers {
                         cluster is stopped, and this is no copy for tests: outrigger effects resume";
             warnings.push(held.to_owned());
         }
-        if self.restless_since_ms.is_some_and(|since_ms| now_ms >= since_ms + RESTLESS_MS) {
+        let restless_ms = if view.copy.has_tables { RESTLESS_TABLES_MS } else { RESTLESS_MS };
+        if self.restless_since_ms.is_some_and(|since_ms| now_ms >= since_ms + restless_ms) {
             let restless = "the program is woken without a pause: very many timers are due, each one sets \
                             the next without a delay, or a workflow calls command after command";
             warnings.push(restless.to_owned());

@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::commits::entry;
-use super::fixture::{attached, batch_applied, commits_at_floor, tell};
+use super::fixture::{attached, batch_applied, commits_without_raise, tell};
 use crate::support::membership;
 use crate::support::victim::agree_up_to;
 
@@ -34,7 +34,7 @@ const NODE: NodeId = NodeId(1);
 
 pub(crate) fn stage(log_cache_bytes: usize) -> DigestEntries {
     let config = Config { log_cache_bytes, ..Config::new(NODE, 1) };
-    stage_of(Raft::new(config, Restored::default()), commits_at_floor())
+    stage_of(Raft::new(config, Restored::default()), commits_without_raise())
 }
 
 pub(crate) fn stage_of(raft: Raft, commits: DigestCommits) -> DigestEntries {

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use protocol::level::FLOOR;
+use protocol::level::KNOWN;
 use protocol::machine::{Applied, Capabilities, CommandResult, Info};
 use raft::command::{Command, Kind};
 use raft::consensus::{
@@ -66,9 +66,9 @@ pub(crate) fn commits() -> DigestCommits {
 }
 
 /// The same in a cluster that needs no raise, so that a test finds only its own entries.
-pub(crate) fn commits_at_floor() -> DigestCommits {
+pub(crate) fn commits_without_raise() -> DigestCommits {
     let mut sessions = Sessions::default();
-    let raise = Command::decode(&payload(Kind::Level, Command::level_body(FLOOR))).unwrap();
+    let raise = Command::decode(&payload(Kind::Level, Command::level_body(KNOWN))).unwrap();
     sessions.fold(Index(0), &raise);
     DigestCommits::new(Index(1), Some(sessions.session_table()))
 }

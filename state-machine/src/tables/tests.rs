@@ -14,6 +14,8 @@ mod ordinary;
 mod running_once;
 mod snapshots;
 mod statements;
+mod turns;
+mod unfinished;
 mod wal;
 mod workflows;
 

@@ -61,7 +61,7 @@ impl Present<'_> {
         pair.at.last.index = pair.at.last.index.next();
 
         self.compare(&pair, commands).await;
-        self.compare_schedules(&pair).await;
+        Box::pin(self.compare_schedules(&pair)).await;
         if let Some(first) = first_entry {
             self.findings.comparison.first = first;
         }

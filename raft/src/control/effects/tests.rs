@@ -197,3 +197,25 @@ fn effects_wait_while_many_outcomes_are_not_applied() {
     effects.note_applied(Index(1100));
     assert_eq!(effects.due(0).len(), 300);
 }
+
+#[test]
+fn pause_that_an_effect_asks_for_is_between_a_second_and_a_day() {
+    let day_ms = 86_400_000;
+    for (asked_ms, pause_ms) in
+        [(0, 1_000), (15_000, 15_000), (365 * day_ms, day_ms), (u64::MAX, day_ms)]
+    {
+        let mut effects = with(&["charge"]);
+        effects.start(5);
+        effects.end(Position(1, 0), Attempt::Postponed("429".to_owned(), asked_ms), 5);
+        assert_eq!([4, 5].map(|ms| effects.due(pause_ms + ms).len()), [0, 1]);
+    }
+}
+
+#[test]
+fn entry_of_an_outcome_says_whether_the_last_try_has_failed() {
+    let mut effects = with(&["charge", "charge"]);
+    effects.start(0);
+    effects.end(Position(1, 0), Attempt::GivenUp("declined".to_owned()), 0);
+    effects.end(Position(2, 0), Attempt::Exhausted("down".to_owned()), 0);
+    assert!(effects.ended().iter().map(|(_, event)| event.has_failed).eq([false, true]));
+}

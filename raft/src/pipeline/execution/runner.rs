@@ -18,7 +18,7 @@ use protocol::level::FLOOR;
 use protocol::machine::MAX_PROGRAM_BATCH_COMMANDS;
 use protocol::machine::entries::{EntryBatchBuilder, EntryHeader};
 use protocol::tables::brakes::Pause;
-use protocol::tables::execution::{Cause, PausedSince, Ran, RunRequest};
+use protocol::tables::execution::{Cause, EarlierBatch, PausedSince, Ran, RunRequest};
 
 use super::queue::Queue;
 use crate::command::{Command, ResultPart};
@@ -31,6 +31,8 @@ const BATCH_BYTES: usize = 1 << 20;
 const ROUNDS: u64 = 4;
 const MIN_BUDGET_MS: u64 = 20;
 const MAX_BUDGET_MS: u64 = 250;
+/// Most earlier batches that a request names.
+const MAX_OVERLAPPING: usize = 64;
 /// Migrations of a program without versions are tried again after this many timeouts of the state machine.
 const MIGRATION_PAUSE: u64 = 5;
 /// Once another machine has done no better, the leader stays for this many of these timeouts. Otherwise a bug
@@ -64,6 +66,10 @@ pub(super) struct Runner {
     stays_until: u64,
     /// The newest entry that has run early.
     early: Option<LogId>,
+    /// The first entry of the newest batch.
+    first: Index,
+    /// The batches whose result entries the next batch may not have passed yet. Each one is an entry that waits in the queue.
+    overlapping: VecDeque<EarlierBatch>,
 }
 
 #[derive(Debug, Default)]
@@ -188,6 +194,10 @@ impl Runner {
         let budget_ms =
             (ROUNDS * self.round * situation.tick_ms).clamp(MIN_BUDGET_MS, MAX_BUDGET_MS);
         self.state = State::Running { seen, early_in, function: function.unwrap_or_default() };
+        self.first = first;
+        self.overlapping.retain(|batch| batch.result_index > first.0);
+        // Behind a long queue, the oldest batches say enough: they hold back the timers of all later ones, too.
+        let overlapping = self.overlapping.iter().take(MAX_OVERLAPPING).copied().collect();
         let since = |(function, pause): (Option<&str>, &Pause)| PausedSince {
             function: function.map(str::to_owned),
             since_ms: pause.since_ms,
@@ -202,6 +212,7 @@ impl Runner {
             pauses: brakes.pauses().map(since).collect(),
             holds_effects: sessions.holds_effects(),
             records_changes: false,
+            overlapping,
         })
     }
 
@@ -258,6 +269,8 @@ impl Runner {
         payloads.pop_front();
         if payloads.is_empty() {
             self.state = State::Committing { at, since: now };
+            self.overlapping
+                .push_back(EarlierBatch { first_index: self.first.0, result_index: at.0 });
         }
     }
 

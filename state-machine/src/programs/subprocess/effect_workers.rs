@@ -146,7 +146,7 @@ fn work<L: Launcher>(
                 let ended = attempt(&mut process, &job, directory, open)
                     .unwrap_or_else(|error| Ended::failed(Reach::NotCalled, error.to_string()));
                 // What a failed attempt has left must not run beside the next one.
-                if matches!(ended.attempt, Attempt::Failed(_))
+                if matches!(ended.attempt, Attempt::Failed(_) | Attempt::Postponed(..))
                     && process.is_some()
                     && lock::descendants(&lock).len() > 1
                 {

@@ -86,7 +86,24 @@ impl Ended {
             Some(_) | None => Reach::Called,
         };
         let traceback = answer.traceback();
-        let attempt = attempt_of(answer).unwrap_or_else(|why| Attempt::Failed(why.to_string()));
+        let is_mistake = answer.by_author == false;
+        // A time that has passed gives a negative pause.
+        let pause = answer
+            .retry_after_ms
+            .as_f64()
+            .map(|ms| Duration::try_from_secs_f64(ms.max(0.0) / 1000.0));
+        let pause_ms = pause.map(|pause| {
+            pause.ok().and_then(|it| it.as_millis().try_into().ok()).unwrap_or(u64::MAX)
+        });
+
+        let attempt = match (attempt_of(answer), pause_ms) {
+            (Ok(Attempt::Failed(why)), Some(ms)) if reach == Reach::Called => {
+                Attempt::Postponed(why, ms)
+            }
+            (Ok(Attempt::GivenUp(why)), _) if is_mistake => Attempt::Exhausted(why),
+            (Ok(attempt), _) => attempt,
+            (Err(why), _) => Attempt::Failed(why.to_string()),
+        };
         Self { attempt, reach, traceback }
     }
 }

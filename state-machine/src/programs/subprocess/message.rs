@@ -378,6 +378,10 @@ pub struct Answer {
     pub(crate) attributes: Option<Box<RawValue>>,
     pub(super) traceback: Option<AnyText>,
     pub(crate) timeless: serde_json::Value,
+    /// Beside a refusal of a program with tables. Any value, for the same reason.
+    pub(crate) by_author: serde_json::Value,
+    /// Beside the `error` of an effect. Any value, for the same reason.
+    pub(super) retry_after_ms: serde_json::Value,
     pub(super) max_line_bytes: Option<usize>,
     /// Body of a frame. `results`, `result` and `state` are in it.
     #[serde(skip)]

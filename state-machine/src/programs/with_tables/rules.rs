@@ -20,6 +20,7 @@ impl<L: Launcher> Rules for Instance<L> {
                 Err(error) => return Err(Broken::Other(error.to_string())),
             };
             let (traceback, is_timeless) = (answer.traceback(), answer.timeless == true);
+            let is_by_author = answer.by_author.as_bool();
             let Answer {
                 ask,
                 value,
@@ -32,7 +33,7 @@ impl<L: Launcher> Rules for Instance<L> {
                 warning,
                 ..
             } = answer;
-            let remarks = Remarks { traceback, is_timeless, refusal_data: data };
+            let remarks = Remarks { traceback, is_timeless, refusal_data: data, is_by_author };
             if is_too_long {
                 // It may have been a request, and then the program waits.
                 return Err(Broken::TooLong);
@@ -48,7 +49,7 @@ impl<L: Launcher> Rules for Instance<L> {
                     "the program lacks something on this machine: {error}"
                 )));
             }
-            match (Said { ask, value, refused, kind, error, attributes, data: None })
+            match (Said { ask, value, refused, kind, attributes, error, ..Said::default() })
                 .answer(deadline, reply)
             {
                 Ok(replied) => members = replied,

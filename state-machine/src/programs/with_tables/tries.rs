@@ -62,7 +62,6 @@ struct Ending {
     /// For the numbers of its function.
     database: Weak<Database>,
     name: String,
-    at: Position,
     began: Instant,
 }
 
@@ -76,7 +75,13 @@ impl Ending {
             (Attempt::Done(result), _) => self.judge(result),
             (Attempt::Failed(why), Reach::Returned) => self.without_result(&why),
             // That it has ended early is no failure of its function.
-            (Attempt::Failed(_) | Attempt::GivenUp(_), _) if is_stopped => {
+            (
+                Attempt::Failed(_)
+                | Attempt::Postponed(..)
+                | Attempt::GivenUp(_)
+                | Attempt::Exhausted(_),
+                _,
+            ) if is_stopped => {
                 return self.tell(Attempt::GivenUp(WITHDRAWN.to_owned()));
             }
             (Attempt::Failed(why), Reach::Interrupted) => {
@@ -90,7 +95,9 @@ impl Ending {
         let ending = match &attempt {
             Attempt::Done(_) | Attempt::Gone => tables::Ending::Done,
             Attempt::GivenUp(_) => tables::Ending::Refused,
-            Attempt::Failed(error) => tables::Ending::Failed(error, traceback.as_deref()),
+            Attempt::Failed(error) | Attempt::Postponed(error, _) | Attempt::Exhausted(error) => {
+                tables::Ending::Failed(error, traceback.as_deref())
+            }
         };
         if let Some(database) = self.database.upgrade() {
             database.numbers.note(Kind::Effect, &self.name, Some(self.began.elapsed()), ending);
@@ -119,18 +126,28 @@ impl Ending {
         let is_over = self.options.is_last_try
             && self.tries.load(Ordering::Acquire) >= self.number
             && self.unusable.get().is_none();
-        if let Some(database) =
-            self.database.upgrade().filter(|_| is_over && matches!(attempt, Attempt::Failed(_)))
-        {
-            database.numbers.note_given_up(&self.name, self.at);
-        }
-        drop(self.end.send(match attempt {
-            Attempt::Failed(error) if is_over => Attempt::GivenUp(error),
+        let attempt = match attempt {
+            Attempt::Failed(error) | Attempt::Postponed(error, _) if is_over => {
+                Attempt::Exhausted(error)
+            }
+            // The last try comes when `give_up_after` is over, so that the program learns of the end in time.
+            Attempt::Postponed(error, pause_ms) => {
+                let left_ms = self
+                    .options
+                    .give_up_ms
+                    .map(|at_ms| at_ms.saturating_sub(protocol::wall_clock_ms()));
+                Attempt::Postponed(error, pause_ms.min(left_ms.unwrap_or(u64::MAX)))
+            }
             other @ (Attempt::Done(_)
             | Attempt::GivenUp(_)
+            | Attempt::Exhausted(_)
             | Attempt::Failed(_)
             | Attempt::Gone) => other,
-        }));
+        };
+        if let (Attempt::Exhausted(_), Some(database)) = (&attempt, self.database.upgrade()) {
+            database.numbers.note_given_up(&self.name);
+        }
+        drop(self.end.send(attempt));
         self.ends.send_modify(|count| *count += 1);
     }
 }
@@ -176,7 +193,6 @@ impl Tries {
             ends: self.ends.clone(),
             database: Arc::downgrade(tables.database()),
             name: effect.name.clone(),
-            at,
             began: Instant::now(),
         };
         if ending.options.is_withdrawn {

@@ -94,10 +94,13 @@ impl Attempts {
     /// Returns what tables add to a report.
     fn queues(&self, tables: &dyn TablesMachine) -> Queues {
         let outcome = |position| match self.end_of(position)? {
-            Attempt::Failed(_) => Some((position, Attempt::GivenUp(WITHDRAWN.to_owned()))),
-            ended @ (Attempt::Done(_) | Attempt::GivenUp(_) | Attempt::Gone) => {
-                Some((position, ended))
+            Attempt::Failed(_) | Attempt::Postponed(..) => {
+                Some((position, Attempt::GivenUp(WITHDRAWN.to_owned())))
             }
+            ended @ (Attempt::Done(_)
+            | Attempt::GivenUp(_)
+            | Attempt::Exhausted(_)
+            | Attempt::Gone) => Some((position, ended)),
         };
         // They are few, because a result can be long, and all must fit into one answer.
         let withdrawn = fitting(tables.withdrawn().into_iter().filter_map(outcome));
@@ -155,10 +158,12 @@ impl<M: Hosted, T> Host<M, T> {
             (Some(effect.name.clone()), it.at_once as usize)
         });
         Ok(match self.attempts.end_of(position) {
-            Some(Attempt::Failed(_)) if self.attempts.counts.get(&name) >= Some(&places) => {
+            Some(Attempt::Failed(_) | Attempt::Postponed(..))
+                if self.attempts.counts.get(&name) >= Some(&places) =>
+            {
                 Some(Attempt::Failed(NO_PLACE.to_owned()))
             }
-            Some(Attempt::Failed(_)) => {
+            Some(Attempt::Failed(_) | Attempt::Postponed(..)) => {
                 *self.attempts.counts.entry(name.clone()).or_default() += 1;
                 let attempt = self.machine_mut().perform(effect, number);
                 self.attempts.running.insert(position, (attempt, name));
@@ -192,7 +197,12 @@ fn fitting(
 ) -> impl Iterator<Item = (Position, Attempt)> {
     let mut bytes = 0;
     ends.take_while(move |(_, attempt)| {
-        if let Attempt::Done(text) | Attempt::GivenUp(text) | Attempt::Failed(text) = attempt {
+        if let Attempt::Done(text)
+        | Attempt::GivenUp(text)
+        | Attempt::Failed(text)
+        | Attempt::Exhausted(text)
+        | Attempt::Postponed(text, _) = attempt
+        {
             bytes += text.len();
         }
         bytes <= MAX_RUNNING_EFFECTS * MAX_EFFECT_BYTES
@@ -224,8 +234,10 @@ fn bounded(mut attempt: Attempt, has_tables: bool) -> Attempt {
         Attempt::Done(result) if result.len() >= MAX_EFFECT_BYTES && !has_tables => {
             return Attempt::GivenUp(super::RESULT_TOO_LONG.to_owned());
         }
-        Attempt::GivenUp(reason) => reason.truncate(reason.floor_char_boundary(MAX_EFFECT_BYTES)),
-        Attempt::Failed(reason) => *reason = one_line(reason),
+        Attempt::GivenUp(reason) | Attempt::Exhausted(reason) => {
+            reason.truncate(reason.floor_char_boundary(MAX_EFFECT_BYTES));
+        }
+        Attempt::Failed(reason) | Attempt::Postponed(reason, _) => *reason = one_line(reason),
         Attempt::Done(_) | Attempt::Gone => {}
     }
     attempt

@@ -6,7 +6,10 @@
 
 mod operations;
 mod selected;
+mod timers;
 mod wake;
+
+use std::time::Duration;
 
 use protocol::machine::failure::{RAISED, at_entries, one_line};
 use protocol::machine::timers::Work;
@@ -17,23 +20,20 @@ use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
 use xxhash_rust::xxh3::Xxh3;
 
+pub(crate) use self::timers::Turns;
 use self::wake::Budget;
 use super::Tables;
-use crate::machine::mishaps::FAILURES_PER_ENTRY;
 use crate::machine::{Agenda, CommandResult, Entry, EntryKind, Event, Position};
 use crate::tables::old_levels::own_tables::{self, FirstRun};
 use crate::tables::schema::{editions, schedules};
-use crate::tables::sql::{CONSTRAINT, Failure, Journal, OwnTables, Secret, Semantics, Sql};
+use crate::tables::sql::{CONSTRAINT, Failure, Journal, Secret, Semantics, Sql};
 use crate::tables::work::edits::{self, Script};
 use crate::tables::work::leaps::{self, Moment};
-use crate::tables::work::workflows::{self, Agent};
+use crate::tables::work::workflows::Agent;
 use crate::tables::work::{
-    self, Answers, Broken, End, Followers, Kind, OneRequest, Ran, Rules, Run, Task, given_up,
-    is_mistake, keys, origins, pauses,
+    self, Answers, Broken, End, Followers, Kind, OneRequest, Ran, Rules, Run, Task, given_up, keys,
+    origins, pauses,
 };
-
-/// It must be the same on all nodes.
-const TIMERS_PER_ENTRY: usize = 1000;
 
 /// What differs between a leader that runs an entry for all, and a copy that runs it for itself.
 /// `place` is the number of a run in its entry.
@@ -65,6 +65,11 @@ pub(crate) trait RunMode {
     /// Whether the entry has time and room for a further timer.
     fn may_fire_more(&self, _tables: &Tables) -> bool {
         true
+    }
+
+    /// Returns the time since the batch has begun.
+    fn elapsed(&self) -> Duration {
+        Duration::ZERO
     }
 
     /// The work at this position has failed, and is kept.
@@ -107,6 +112,8 @@ pub(crate) struct Step<'a, M> {
     /// The workflows that can go on.
     woken: Vec<String>,
     budget: Budget,
+    /// How long timers, outcomes and workflows have run.
+    background_time: Duration,
     writes: Xxh3,
     /// Whether the node has refused its command for a backlog. Nothing else is refused for one.
     is_overloaded: bool,
@@ -140,6 +147,7 @@ impl<'a, M: RunMode> Step<'a, M> {
             origins: None,
             woken: Vec::new(),
             budget: Budget::default(),
+            background_time: Duration::ZERO,
             writes,
             is_overloaded: false,
             has_timed_out: false,
@@ -200,11 +208,11 @@ impl<'a, M: RunMode> Step<'a, M> {
         Ok((result, self.writes.digest()))
     }
 
-    /// Afterwards the node's own tables have the first schema or the present one.
+    /// Afterwards the node's own tables have the schema of the entry's level.
     fn fit_own_tables(&self) -> rusqlite::Result<()> {
         let Tables { sql, cluster, level, declaration, replay_checks, .. } = &*self.tables;
         let needed = own_tables::for_entry_at(*level).expect("no entry runs at another level");
-        if needed == OwnTables::First || sql.has_present_schema() {
+        if sql.own_tables() >= needed {
             return Ok(());
         }
         let run = FirstRun {
@@ -213,7 +221,7 @@ impl<'a, M: RunMode> Step<'a, M> {
             version: replay_checks.version,
             declaration,
         };
-        own_tables::widen(sql, &run)
+        own_tables::widen(sql, needed, &run)
     }
 
     /// Notes the edition of the program, and whether effects are held.
@@ -383,40 +391,11 @@ impl<'a, M: RunMode> Step<'a, M> {
         Ok(refusal.into_result())
     }
 
-    fn fire_timers(&mut self) -> Result<(), M::Stop> {
-        if self.plans.wake_at_ms.is_none_or(|at_ms| at_ms > self.time_ms) {
-            return Ok(());
-        }
-        let (mut fired, mut failures) = (0, 0);
-        while fired < TIMERS_PER_ENTRY
-            && failures < FAILURES_PER_ENTRY
-            && (fired == 0 || self.mode.may_fire_more(self.tables))
-            && let Some(mut timer) =
-                work::take_due(&self.tables.sql, self.index, self.time_ms, self.budget.takes_any())?
-        {
-            let rule = self.tables.declaration.schedules.get(&timer.name).map(|it| &it.rule);
-            // An earlier version can have planned it. A dry run compares its runs all the same.
-            let is_compared = rule.is_some() && self.tables.storage.is_scratch;
-            let is_outdated = timer.rule.is_some() && timer.rule.as_ref() != rule;
-            if is_outdated && timer.is_late_run {
-                // Its pause has ended before the plan for the new rule has come.
-                timer.origins = Some(origins::of_work(&self.tables.sql, timer.at.0, None)?);
-            }
-            if !is_outdated || is_compared || timer.is_late_run {
-                failures += usize::from(self.run_task(timer)?) + self.wake_workflows()?;
-            }
-            fired += 1;
-        }
-        workflows::delete_ended(&self.tables.sql, self.time_ms)?;
-        self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
-        Ok(())
-    }
-
     fn apply_event(&mut self, event: &Event) -> Result<(), M::Stop> {
         self.tables.mishaps.note_event(self.index, event);
         let at = |id: &Option<String>| id.as_deref().and_then(Position::of);
         if let Some((at, error)) = at(&event.effect).zip(event.error.as_deref()) {
-            self.note_undone_effect(at, error, event.drop.is_some())?;
+            self.note_undone_effect(at, error, event)?;
         }
 
         let sql = &self.tables.sql;
@@ -457,14 +436,12 @@ impl<'a, M: RunMode> Step<'a, M> {
         &mut self,
         at: Position,
         error: &str,
-        is_dropped: bool,
+        event: &Event,
     ) -> rusqlite::Result<()> {
         let sql = &self.tables.sql;
-        // Only a leader that runs an entry for all may use what it alone knows.
-        let runs_once = sql.journal.borrow().is_some();
-        if runs_once && self.tables.database().numbers.is_exhausted(at) {
+        if event.has_failed && sql.has_origins() {
             given_up::note(sql, at, error, self.time_ms)
-        } else if is_dropped && !sql.has_first_schema() {
+        } else if event.drop.is_some() && !sql.has_first_schema() {
             self.free_untried_key(at).map(drop)
         } else {
             Ok(())
@@ -501,7 +478,9 @@ impl<'a, M: RunMode> Step<'a, M> {
         let error = match self.run(&run)? {
             End::Value(_) => return Ok(false),
             // For a client, it is a result. But here nobody would learn that something is left undone.
-            End::Refused(it) if is_mistake(&it) => format!("{}: {}", it.error, it.detail),
+            End::Refused(it) if run.is_mistake(&self.tables.sql, &it) => {
+                format!("{}: {}", it.error, it.detail)
+            }
             End::Refused(Refusal { detail, .. }) => {
                 let work = task.describe(cluster, index, time_ms, Some(detail));
                 self.mode.note_refused(self.tables, work);
@@ -535,7 +514,12 @@ impl<'a, M: RunMode> Step<'a, M> {
         sql.journal.borrow_mut().iter_mut().for_each(Journal::begin_run);
         let mut answers = Answers::new(sql, run, *cluster, *limit);
         answers.number = self.number;
-        let ran = match answers.run(self.rules, place)? {
+        let began = self.mode.elapsed();
+        let ran = answers.run(self.rules, place)?;
+        if run.work.is_some() {
+            self.background_time += self.mode.elapsed().saturating_sub(began);
+        }
+        let ran = match ran {
             Ran::Ended(End::Value(_)) if sql.has_broken_key()? => {
                 Ran::Ended(End::Refused(Refusal::new(CONSTRAINT, "FOREIGN KEY constraint failed")))
             }

@@ -32,6 +32,7 @@ use protocol::machine::timers::{Listing, Selection};
 use protocol::tables::execution::PausedSince;
 
 use self::admission::Admission;
+use self::entry::Turns;
 pub(crate) use self::old_levels::{Fault, has_time};
 pub(crate) use self::once::RunOptions;
 use self::replay_check::ReplayChecks;
@@ -48,6 +49,7 @@ use crate::machine::mishaps::Mishaps;
 use crate::machine::{Agenda, Callers, Effect, LogId, MachineError, Position};
 
 /// The state of a program with tables. Only this writes to its file.
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Tables {
     pub(super) sql: Sql,
     pub(crate) storage: Storage,
@@ -68,6 +70,8 @@ pub(crate) struct Tables {
     pub(super) agenda: Agenda,
     /// Whether failed work causes a warning in the agenda, as a trial expects.
     pub(crate) warns: bool,
+    /// Whether these are the tables of a `Sandbox`.
+    pub(super) is_test: bool,
     /// Of the next entries.
     pub(crate) callers: Callers,
     /// The functions that the next entries must not call.
@@ -76,6 +80,7 @@ pub(crate) struct Tables {
     pub(crate) pauses: Vec<PausedSince>,
     /// Whether effects are held after a restore.
     pub(crate) holds_effects: bool,
+    pub(crate) turns: Turns,
     /// As committed.
     paused_versions: Paused,
     /// See [`Queues::edits`](protocol::tables::queues::Queues::edits).
@@ -118,10 +123,12 @@ impl Tables {
             checked_migrations: CheckedMigrations::default(),
             agenda: Agenda::default(),
             warns: false,
+            is_test: false,
             callers: Callers::default(),
             paused: Vec::new(),
             pauses: Vec::new(),
             holds_effects: false,
+            turns: Turns::default(),
             paused_versions: Paused::default(),
             effect_edits: 0,
             level: level::KNOWN,
@@ -242,6 +249,7 @@ impl Tables {
         let list = |sql: &Sql| {
             let mut listing = work::list(sql, self.cluster, selection)?;
             listing.plans = schedules::plans(sql, &self.declaration.schedules, self.time_ms)?;
+            listing.retries_itself = sql.finds_schedule_runs()?;
             Ok(listing)
         };
         Ok(self.mishaps.complete(self.committed(list).map_err(failure("listing the timers"))?))

@@ -25,6 +25,7 @@ use crate::tables::{reads::wal, schema::migrations};
 
 /// No further entry begins after so many bytes of results and writes (1 MiB).
 const BATCH_BYTES: usize = 1 << 20;
+const OLDER_PACKAGE: &str = "The workflow has begun with a newer package than this node has: install the package of 0.2.0 or later";
 
 /// How a batch runs.
 #[derive(Clone, Copy)]
@@ -294,6 +295,13 @@ impl RunMode for Once<'_> {
             {
                 return Err(Stop::AbortedRun(no_room(run.index, run.work.map(str::to_owned))));
             }
+            // The workflow may call what only a newer package has, and another node may have that package.
+            Ran::Ended(End::Raised(error))
+                if tables.declaration.guesses_compensation()
+                    && run.workflow.is_some_and(|workflow| !workflow.guesses_compensation) =>
+            {
+                (Cause::Machine, format!("{error}. {OLDER_PACKAGE}"))
+            }
             Ran::Ended(end) => return Ok(end),
             Ran::Slow => (Cause::Time, too_slow(tables.limit)),
             Ran::Broken(broken) => {
@@ -323,6 +331,10 @@ impl RunMode for Once<'_> {
             && with_journal(&tables.sql, |it| {
                 !it.is_full() && disk::fits_into_log(it.bytes(), self.options.free_bytes)
             })
+    }
+
+    fn elapsed(&self) -> Duration {
+        (self.options.elapsed)()
     }
 
     fn note_failed(

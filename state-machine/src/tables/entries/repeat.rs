@@ -72,7 +72,7 @@ impl Changes {
     pub(super) fn add(&mut self, writes: &Writes) {
         self.time_ms = Some(writes.time_ms);
         self.has_migrated |= !writes.migrations.is_empty();
-        self.has_planned |= writes.statements.iter().any(|it| it.is_own);
+        self.has_planned |= writes.adds_accounting || writes.statements.iter().any(|it| it.is_own);
         self.effects += writes.statements.iter().map(work::effects_added_by).sum::<i64>();
         self.has_edited |= writes.statements.iter().any(|it| it.edit.is_some());
         // The log has only the text of a statement. All releases have written the node's own with these beginnings.

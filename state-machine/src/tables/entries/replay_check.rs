@@ -19,7 +19,7 @@ use super::Tables;
 use crate::machine::MachineError;
 use crate::tables::schema::Declaration;
 use crate::tables::sql::{Sql, disk, failure};
-use crate::tables::work::workflows::{self, ASKS_NOTHING, Unreceived, Workflow};
+use crate::tables::work::workflows::{self, ASKS_NOTHING, Next, Unfit, Unreceived, Workflow};
 use crate::tables::work::{Broken, Kind, Rules, Run, error_reply, keys, number_at, origins};
 
 const NOTE: &str = "trial.json";
@@ -136,7 +136,7 @@ impl Tables {
         }
         let update = "UPDATE outrigger_facts SET version = ?1 WHERE version IS NOT ?1";
         // Older tables note the switch when this entry widens them.
-        if self.sql.change(update, params![version])? > 0 && self.sql.has_present_schema() {
+        if self.sql.change(update, params![version])? > 0 && self.sql.has_origins() {
             origins::note_switch(&self.sql, index)?;
         }
         Ok(None)
@@ -215,7 +215,16 @@ impl Tables {
         let end = rules
             .run(&run, Instant::now() + self.limit, &mut |_| error_reply("SqlError", ASKS_NOTHING));
         replay_check.count += 1;
-        match workflow.judge(end.map_err(|broken| Unproven::Program(id.clone(), broken))?) {
+        let judged = workflow.judge(end.map_err(|broken| Unproven::Program(id.clone(), broken))?);
+        // At the switch, an unmarked step is no reason to go back, because the earlier version has it, too.
+        let is_strict = self.is_test || self.storage.is_scratch;
+        let judged = judged.and_then(|replayed| match (&replayed.0, workflow.open_wait()) {
+            (Next::Waits(Some(wait)), Some(open)) if is_strict && workflow.is_unmarked(wait) => {
+                Err(Unfit::Unmarked(open.number()))
+            }
+            _ => Ok(replayed),
+        });
+        match judged {
             Ok((_, changes)) => {
                 for (change, is_new) in changes.are_new {
                     *replay_check

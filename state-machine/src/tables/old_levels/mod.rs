@@ -5,7 +5,7 @@
 //! | up to 8, and until results begin | only the commands | runs them with the program, by the rules of their level | have the *first schema* |
 //! | 9 to 13 | the writes, with the node's own statements as text | repeats those | grow at the levels 12 and 13 |
 //!
-//! So a program only ever runs on the first schema or on the present one. What only reads must work on each schema, because
+//! So a program only ever runs on the first schema or on that of level 14 or 15. What only reads must work on each schema, because
 //! tables can stand at any entry of an old log.
 //!
 //! | module | content |

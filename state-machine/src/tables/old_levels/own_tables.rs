@@ -1,7 +1,7 @@
 //! The steps from the first schema of the node's own tables to the present one. New tables take them, too.
 //!
 //! They cannot be taken at a start: logged writes name no columns, so they fit only the schema of their level. The first entry
-//! that runs at level 14 or above takes all steps that are left, and its writes tell the other copies so.
+//! that runs at level 14 or above takes the steps up to its level, and its writes tell the other copies so.
 
 use protocol::level::Level;
 use protocol::machine::versions::Version;
@@ -14,13 +14,15 @@ use crate::tables::work::origins;
 const WORKFLOWS: &str = include_str!("level_12.sql");
 const EDITIONS: &str = include_str!("level_13.sql");
 const ORIGINS: &str = include_str!("level_14.sql");
+const ACCOUNTING: &str = include_str!("level_15.sql");
 
 /// Returns the schema on which an entry of this level runs. `None` for the levels whose entries can only be repeated.
 pub(crate) fn for_entry_at(level: Level) -> Option<OwnTables> {
     match level {
         ..12 => Some(OwnTables::First),
         12 | 13 => None,
-        14.. => Some(OwnTables::Present),
+        14 => Some(OwnTables::WithOrigins),
+        15.. => Some(OwnTables::Present),
     }
 }
 
@@ -34,28 +36,33 @@ pub(crate) struct FirstRun<'a> {
 
 /// Takes the steps that the tables lack, as writes of the present entry. Call it after the migrations of that entry, because
 /// a copy keeps that order.
-pub(crate) fn widen(sql: &Sql, run: &FirstRun<'_>) -> Result<()> {
+pub(crate) fn widen(sql: &Sql, needed: OwnTables, run: &FirstRun<'_>) -> Result<()> {
     let before = sql.own_tables();
+    assert!(before < needed, "each step is taken only once");
     let steps = Writes {
         adds_workflows: before < OwnTables::WithWorkflows,
         adds_editions: before < OwnTables::WithEditions,
-        adds_origins: before < OwnTables::Present,
+        adds_origins: before < OwnTables::WithOrigins,
+        adds_accounting: needed == OwnTables::Present,
         ..Writes::default()
     };
-    assert!(steps.adds_origins, "tables are widened only once");
     repeat(sql, &steps)?;
     if let Some(journal) = sql.journal.borrow_mut().as_mut() {
         journal.writes.adds_workflows = steps.adds_workflows;
         journal.writes.adds_editions = steps.adds_editions;
         journal.writes.adds_origins = steps.adds_origins;
+        journal.writes.adds_accounting = steps.adds_accounting;
     }
 
     if steps.adds_workflows {
         let facts = params![format!("{:032x}", run.cluster), run.version.map(|it| it.to_string())];
         sql.change("INSERT INTO outrigger_facts (origin, version) VALUES (?, ?)", facts)?;
     }
-    keep_newest_failed_runs(sql, run.declaration)?;
-    origins::note_switch(sql, run.index)
+    if steps.adds_origins {
+        keep_newest_failed_runs(sql, run.declaration)?;
+        origins::note_switch(sql, run.index)?;
+    }
+    Ok(())
 }
 
 /// Takes the steps that these writes name.
@@ -64,6 +71,7 @@ pub(crate) fn repeat(sql: &Sql, writes: &Writes) -> Result<()> {
         (writes.adds_workflows, WORKFLOWS),
         (writes.adds_editions, EDITIONS),
         (writes.adds_origins, ORIGINS),
+        (writes.adds_accounting, ACCOUNTING),
     ];
     for (_, statements) in steps.into_iter().filter(|(is_named, _)| *is_named) {
         // At a savepoint, a search writes what it has gathered, which a change of the schema would lose.

@@ -8,6 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use protocol::level::Level;
 use protocol::machine::failure::one_line;
 use protocol::tables::queues::{MAX_AT_ONCE, Pace};
 use protocol::tables::{Refusal, UNKNOWN_NAME, is_name};
@@ -21,11 +22,13 @@ use super::schedules::Schedules;
 use crate::machine::MachineError;
 use crate::tables::sql::Migration;
 
+const MARKS_COMPENSATION: Level = 15;
 const OLDER_PACKAGE: &str = "the program's package is older than release 0.2.0, and its App names no edition. \
     Give the App edition=2027 (in TypeScript, edition: 2027), as docs/reference/editions.md shows. Without a package, send that member in hello";
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Declaration {
     #[serde(skip)]
     pub(crate) name: String,
@@ -34,6 +37,10 @@ pub(crate) struct Declaration {
     assumes_edition: bool,
     #[serde(skip)]
     has_older_package: bool,
+    #[serde(skip)]
+    pub(crate) has_package: bool,
+    /// The highest level whose rules the package has. Those of 0.1.22 name none.
+    level: Level,
     /// Whether it is known to use no models of `sqlalchemy`, which spell times in their own way.
     pub(crate) lacks_models: bool,
     /// Where `migrations` were read.
@@ -162,10 +169,16 @@ impl Declaration {
 
     /// Takes the news that a package has written this declaration. Since release 0.2.0, each one names the edition.
     pub(crate) fn note_package(&mut self) {
+        self.has_package = true;
         if self.edition.is_none() {
             self.has_older_package = true;
             self.flaws.insert(0, OLDER_PACKAGE.to_owned());
         }
+    }
+
+    /// Whether the program's package gives its author no way to mark compensation.
+    pub(crate) fn guesses_compensation(&self) -> bool {
+        self.has_package && self.level < MARKS_COMPENSATION
     }
 
     pub(crate) fn claim(&self) -> Claim {

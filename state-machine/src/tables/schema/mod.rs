@@ -8,6 +8,7 @@
 //! | `editions` | the rules that every program has, and tables that have run without them |
 //! | `old_times` | the times that such tables can have, and the migration that converts them |
 //! | `schedules` | when a schedule runs next |
+//! | `schedule_runs` | the times for which it has run |
 //! | `openapi` | describes the HTTP routes |
 
 mod declaration;
@@ -16,6 +17,7 @@ pub(super) mod migrations;
 pub(crate) mod of_node;
 pub(super) mod old_times;
 pub(super) mod openapi;
+pub(super) mod schedule_runs;
 pub(super) mod schedules;
 
 pub(crate) use self::declaration::{Declaration, Stray};

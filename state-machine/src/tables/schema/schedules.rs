@@ -14,7 +14,7 @@ use protocol::machine::timers::Plan;
 use rusqlite::{Connection, Result, params};
 use serde::{Deserialize, Deserializer, de};
 
-use super::CheckedMigrations;
+use super::{CheckedMigrations, schedule_runs};
 use crate::machine::{MachineError, Position};
 use crate::tables::sql::{Sql, disk::open_of_node};
 
@@ -91,6 +91,17 @@ impl Schedule {
         next.as_millisecond().try_into().ok()
     }
 
+    /// Returns its next time for which it has not run yet.
+    fn next_new(&self, sql: &Sql, name: &str, mut after_ms: u64) -> Result<Option<u64>> {
+        while let Some(at_ms) = self.next(after_ms) {
+            match schedule_runs::end_of_span(sql, name, &self.rule, at_ms)? {
+                Some(last_ms) => after_ms = last_ms,
+                None => return Ok(Some(at_ms)),
+            }
+        }
+        Ok(None)
+    }
+
     /// No setting of the library does this for steps, or if the clocks jump to the next day.
     fn next_fixed(&self, after: Timestamp) -> Option<Timestamp> {
         let mut shown = after.to_zoned_datetime(self.zone.clone()).datetime();
@@ -147,14 +158,22 @@ fn planned(db: &Connection) -> Result<BTreeMap<String, String>> {
 pub(crate) fn plans(sql: &Sql, all: &Schedules, time_ms: u64) -> Result<Vec<Plan>> {
     let planned = planned(&sql.db)?;
     let names = all.keys().chain(planned.keys().filter(|name| !all.contains_key(*name)));
-    let plan = |name: &String| {
-        let (schedule, has, mut plan) = (all.get(name), planned.get(name), Plan::default());
-        (has != schedule.map(|it| &it.rule)).then_some(())?;
-        (plan.name, plan.at_ms) = (name.clone(), schedule.and_then(|it| it.next(time_ms)));
-        plan.rule = schedule.map_or_default(|it| it.rule.clone());
-        (has.is_some() || plan.at_ms.is_some()).then_some(plan)
-    };
-    Ok(names.filter_map(plan).collect())
+    let mut plans = Vec::new();
+    for name in names {
+        let (schedule, has) = (all.get(name), planned.get(name));
+        if has == schedule.map(|it| &it.rule) {
+            continue;
+        }
+
+        let mut plan = Plan::default();
+        plan.name.clone_from(name);
+        if let Some(schedule) = schedule {
+            plan.rule.clone_from(&schedule.rule);
+            plan.at_ms = schedule.next_new(sql, name, time_ms)?;
+        }
+        plans.extend((has.is_some() || plan.at_ms.is_some()).then_some(plan));
+    }
+    Ok(plans)
 }
 
 /// A plan can be from an earlier version or leader, or from before a long pause. The next one corrects that.
@@ -176,7 +195,14 @@ pub(crate) fn follow(
     let outdated =
         "DELETE FROM outrigger_work WHERE name = ? AND rule IS NOT NULL AND rule IS NOT ?";
     sql.change(outdated, params![plan.name, rule])?;
-    if let Some(at_ms) = plan.at_ms.filter(|at_ms| *at_ms > time_ms && rule == Some(&plan.rule)) {
+
+    let at_ms = match all.get(&plan.name) {
+        _ if !sql.accounts_for_work() => plan.at_ms.filter(|at_ms| *at_ms > time_ms),
+        // The time can have been set back since the plan was made.
+        Some(schedule) => schedule.next_new(sql, &plan.name, time_ms)?,
+        None => schedule_runs::forget(sql, &plan.name).map(|()| None)?,
+    };
+    if let Some(at_ms) = at_ms.filter(|_| rule == Some(&plan.rule)) {
         let [entry, number, at_ms] = [at.0, at.1, at_ms].map(u64::cast_signed);
         let insert = "INSERT OR IGNORE INTO outrigger_work (entry, number, name, args, at_ms, rule) \
                       VALUES (?, ?, ?, '{}', ?, ?)";

@@ -23,6 +23,7 @@ pub(crate) enum OwnTables {
     First,
     WithWorkflows,
     WithEditions,
+    WithOrigins,
     Present,
 }
 
@@ -45,19 +46,26 @@ impl Sql {
         self.schema.get().own_tables
     }
 
-    /// A program runs on no other schema than this one and the present one.
+    /// A program runs only on this schema, and on those that [have origins](Self::has_origins).
     pub(crate) fn has_first_schema(&self) -> bool {
         self.own_tables() == OwnTables::First
     }
 
     /// For what also reads tables that stand at an old entry.
-    pub(crate) fn has_present_schema(&self) -> bool {
+    pub(crate) fn has_origins(&self) -> bool {
+        self.own_tables() >= OwnTables::WithOrigins
+    }
+
+    /// Whether the rules of level 15 hold for timers, keys and workflows. A cluster that holds level 14 lacks their columns.
+    pub(crate) fn accounts_for_work(&self) -> bool {
         self.own_tables() == OwnTables::Present
     }
 
     fn find_own_tables(&self) -> rusqlite::Result<OwnTables> {
-        Ok(if self.db.table_exists(Some("main"), "outrigger_versions")? {
+        Ok(if self.finds_schedule_runs()? {
             OwnTables::Present
+        } else if self.db.table_exists(Some("main"), "outrigger_versions")? {
+            OwnTables::WithOrigins
         } else if self.db.column_exists(Some("main"), "outrigger_facts", "edition")? {
             OwnTables::WithEditions
         } else if self.finds_workflows()? {
@@ -70,6 +78,11 @@ impl Sql {
     /// Whether the node's own tables are past the first schema. For any connection.
     pub(crate) fn finds_workflows(&self) -> rusqlite::Result<bool> {
         self.db.table_exists(Some("main"), "outrigger_workflows")
+    }
+
+    /// Like [`Self::accounts_for_work`], for any connection.
+    pub(crate) fn finds_schedule_runs(&self) -> rusqlite::Result<bool> {
+        self.db.table_exists(Some("main"), "outrigger_schedule_runs")
     }
 
     /// Call it when the schema has changed, and again if that is undone.

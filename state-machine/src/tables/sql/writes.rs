@@ -24,6 +24,7 @@ pub(crate) const MAX_RUN_BYTES: usize = 64 << 20;
 const MAX_KNOWN_STATEMENTS: usize = 4096;
 
 #[derive(Clone, Message)]
+#[allow(clippy::struct_excessive_bools, reason = "a stored format")]
 pub(crate) struct Writes {
     /// What `'now'` means.
     #[prost(uint64, tag = 1)]
@@ -51,6 +52,9 @@ pub(crate) struct Writes {
     /// Whether they then get those of level 14.
     #[prost(bool, tag = 9)]
     pub(crate) adds_origins: bool,
+    /// Whether they then get those of level 15.
+    #[prost(bool, tag = 10)]
+    pub(crate) adds_accounting: bool,
 }
 
 /// A program declares it, and the leader's run of it is a write.

@@ -117,7 +117,7 @@ fn waiting_work_of_each_old_schema_is_listed_and_proven_without_a_new_entry() {
 
         let replay_check = tables.continue_replay_check(&Script, ReplayCheck::default()).unwrap();
         assert_eq!((replay_check.count, replay_check.first_unfit), (1, None));
-        assert!(!tables.sql.has_present_schema());
+        assert!(!tables.sql.has_origins());
     }
 }
 

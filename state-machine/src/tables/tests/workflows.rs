@@ -5,7 +5,7 @@ use protocol::machine::versions::Version;
 use super::running_once::{commit_on_all, copy, results, run};
 use super::*;
 
-/// The argument `waits` of a workflow lists its steps. The other version has them in reverse.
+/// The argument `waits` of a workflow lists its steps. A refusal ends it, unless the step `catches` that. The other version has them in reverse.
 pub(super) fn replay(run: &Run<'_>, is_reversed: bool) -> End {
     let Value::Object(run) = json!(run) else { unreachable!() };
     let mut steps = run["args"]["waits"].as_array().unwrap().clone();
@@ -21,6 +21,12 @@ pub(super) fn replay(run: &Run<'_>, is_reversed: bool) -> End {
                 json!({"passed": passed, "wait": {"steps": [step]}, "matches": matches})
                     .to_string()
                     .into(),
+            );
+        }
+        let refused = wait.map(|it| &it["steps"][0]["refused"]).filter(|it| !it.is_null());
+        if let Some(refused) = refused.filter(|_| step["catches"] != true) {
+            return End::Value(
+                json!({"passed": passed + 1, "refused": refused}).to_string().into(),
             );
         }
     }

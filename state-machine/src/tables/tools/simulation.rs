@@ -101,7 +101,11 @@ impl<R: BufRead, W: Write> Test<R, W> {
                 self.write(&members.unwrap_or(error.members))?;
                 continue;
             }
-            let remarks = Remarks { refusal_data: said.data.take(), ..Remarks::default() };
+            let remarks = Remarks {
+                refusal_data: said.data.take(),
+                is_by_author: said.by_author,
+                ..Remarks::default()
+            };
             match said.answer(Instant::now() + LIMIT, reply) {
                 Ok(members) => self.write(&members)?,
                 Err(end) => {
@@ -160,7 +164,8 @@ impl Simulation<'_> {
                 loaded.map(|()| CommandResult::Skipped).map_err(cannot)
             }
             Order::Start(tables, time_ms) => {
-                let declaration = Declaration::read(None, &tables).map_err(failed)?;
+                let mut declaration = Declaration::read(None, &tables).map_err(failed)?;
+                declaration.has_package = true;
                 self.time_ms = self.time_ms.max(time_ms).max(1);
                 match Kept::of(&declaration, &tables, self.time_ms).filter(|_| is_blank) {
                     Some(kept) => self.start_as_before(declaration, &kept)?,
@@ -305,7 +310,7 @@ impl Simulation<'_> {
         for _ in 0..MAX_WAKES {
             let sql = &self.tables.sql;
             let is_due = self.tables.agenda().wake_at_ms.is_some_and(|at_ms| at_ms <= self.time_ms);
-            if !(is_due && sql.has_present_schema() && sql.db.is_autocommit())
+            if !(is_due && sql.has_origins() && sql.db.is_autocommit())
                 || sql.texts(select).map_err(failed)?.is_empty()
             {
                 return Ok(());
@@ -391,7 +396,8 @@ pub fn simulate_tables(
     output: impl Write,
 ) -> Result<(), MachineError> {
     let test = Test { input: RefCell::new(input), output: RefCell::new(output) };
-    let tables = Tables::open(directory, 0, LIMIT)?;
+    let mut tables = Tables::open(directory, 0, LIMIT)?;
+    tables.is_test = true;
     let mut simulation = Simulation {
         rules: &test,
         time_ms: tables.time_ms,

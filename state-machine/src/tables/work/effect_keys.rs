@@ -6,7 +6,7 @@
 use rusqlite::{OptionalExtension, Result, params};
 use serde_json::value::RawValue;
 
-use super::causes;
+use super::{causes, leaps};
 use crate::tables::sql::{Failure, INVALID_VALUE, Sql};
 
 const MAX_KEY_BYTES: usize = 1000;
@@ -35,7 +35,8 @@ pub(super) fn claim(
             "the key of the effect {name} must have 1 to {MAX_KEY_BYTES} bytes"
         )));
     }
-    let (hash, now_ms) = (causes::hash(&[&causes::as_asked(args.get())]), time_ms.cast_signed());
+    let hash = causes::hash(&[&causes::as_asked(args.get())]);
+    let now_ms = leaps::counted_ms(sql, time_ms).map_err(Failure::Machine)?;
     let id = id_of(sql, name, key).map_err(Failure::Machine)?;
     let store = || {
         let other =
@@ -49,8 +50,8 @@ pub(super) fn claim(
         sql.change(ended, params![now_ms])?;
         let end_ms = now_ms + LIFE_DAYS * 24 * 60 * 60 * 1000;
         let insert = "INSERT INTO outrigger_effect_keys VALUES (?1, ?2, ?3, ?4) ON CONFLICT (id) DO UPDATE \
-                      SET args_hash = ?2, end_ms = ?3, first_ms = CASE WHEN end_ms > ?4 THEN first_ms ELSE ?4 END";
-        sql.change(insert, params![id, hash, end_ms, now_ms])?;
+                      SET args_hash = ?2, end_ms = ?3, first_ms = CASE WHEN end_ms > ?5 THEN first_ms ELSE ?4 END";
+        sql.change(insert, params![id, hash, end_ms, time_ms.cast_signed(), now_ms])?;
         Ok(true)
     };
     if store().map_err(Failure::Machine)? {

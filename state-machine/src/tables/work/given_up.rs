@@ -23,7 +23,7 @@ pub(crate) fn note(sql: &Sql, at: Position, error: &str, time_ms: u64) -> Result
 
 /// Returns the newest one of each name.
 pub(crate) fn newest(sql: &Sql) -> Result<Vec<GivenUp>> {
-    if !sql.has_present_schema() {
+    if !sql.has_origins() {
         return Ok(Vec::new());
     }
     let select = "SELECT name, time_ms, error, max(number) FROM outrigger_given_up GROUP BY name";
@@ -35,7 +35,7 @@ pub(crate) fn newest(sql: &Sql) -> Result<Vec<GivenUp>> {
 
 /// For a purge: arguments and errors can quote values.
 pub(crate) fn forget_texts(sql: &Sql) -> Result<()> {
-    if !sql.has_present_schema() {
+    if !sql.has_origins() {
         return Ok(());
     }
     sql.execute_own("UPDATE outrigger_given_up SET args = '{}', error = '(purged)'")

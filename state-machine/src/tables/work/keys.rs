@@ -1,7 +1,7 @@
 //! Idempotency keys: a command that comes again gets its first result, also if that was a refusal.
 //! A refusal for the load of the node is not stored, because it asks for another try.
 //! A timeout is stored for a short time, because each retry would hold up all commands again.
-//! Each name of a caller has its own keys.
+//! Each name of a caller has its own keys. Their ends are in [counted time](counted_ms), so a wrong clock ends none.
 //!
 //! A purge replaces a key and its arguments by hashes, and drops the result. The command then still runs once.
 
@@ -12,6 +12,7 @@ use ring::digest::{SHA256, digest};
 use rusqlite::{OptionalExtension, Result, ToSql, params};
 use serde_json::{Value, json};
 
+use super::leaps::counted_ms;
 use super::same_json::is_same;
 use crate::machine::CommandResult;
 use crate::tables::sql::Sql;
@@ -42,8 +43,9 @@ pub(crate) fn earlier(
 ) -> Result<Option<CommandResult>> {
     let Some(key) = &command.key else { return Ok(None) };
     let select = "SELECT name, args, is_refused, result FROM outrigger_keys WHERE caller = ? AND key = ? AND end_ms > ?";
+    let now_ms = counted_ms(sql, time_ms)?;
     let find = |key: &dyn ToSql| {
-        let values = params![caller.unwrap_or_default(), key, time_ms.cast_signed()];
+        let values = params![caller.unwrap_or_default(), key, now_ms];
         sql.own(select)?
             .query_one(values, |row| <(String, String, bool, Vec<u8>)>::try_from(row))
             .optional()
@@ -90,9 +92,10 @@ pub(crate) fn store(
     };
     let ended = "DELETE FROM outrigger_keys WHERE rowid IN \
                  (SELECT rowid FROM outrigger_keys WHERE end_ms <= ? ORDER BY end_ms, rowid LIMIT 4)";
-    sql.change(ended, params![time_ms.cast_signed()])?;
+    let now_ms = counted_ms(sql, time_ms)?;
+    sql.change(ended, params![now_ms])?;
     let (is_refused, end_ms) =
-        (matches!(result, CommandResult::Refused(_)), time_ms.saturating_add(life_ms));
+        (matches!(result, CommandResult::Refused(_)), now_ms.saturating_add_unsigned(life_ms));
     let values = params![
         caller.unwrap_or_default(),
         key,
@@ -100,7 +103,7 @@ pub(crate) fn store(
         command.args.get(),
         is_refused,
         &bytes[..],
-        end_ms.cast_signed()
+        end_ms
     ];
     sql.change("REPLACE INTO outrigger_keys VALUES (?, ?, ?, ?, ?, ?, ?)", values).map(drop)
 }
@@ -109,7 +112,7 @@ pub(crate) fn store(
 pub(crate) fn forget_timeouts(sql: &Sql, time_ms: u64) -> Result<()> {
     let delete = "DELETE FROM outrigger_keys WHERE end_ms BETWEEN ?1 AND ?1 + ?2 AND is_refused AND instr(result, ?3) = 1";
     let values =
-        params![time_ms.cast_signed(), TIMEOUT_LIFE_MS.cast_signed(), FAILED_TAG.as_bytes()];
+        params![counted_ms(sql, time_ms)?, TIMEOUT_LIFE_MS.cast_signed(), FAILED_TAG.as_bytes()];
     sql.change(delete, values).map(drop)
 }
 

@@ -8,6 +8,8 @@
 //!
 //! Take a clock that is 20 days ahead for a minute. An older timer has seen +20 and −20 days, and stays as it is. A timer
 //! from that minute has only seen −20 days, and moves. *Cost:* each later outage makes that timer as much later, by 20 days at most.
+//!
+//! Keys must not end early, and may end late. So they age by the [counted time](counted_ms), which has no leaps.
 
 use rusqlite::{Result, params};
 
@@ -49,16 +51,32 @@ pub(crate) fn follow(sql: &Sql, event: &Event, now: Moment) -> Result<bool> {
     Ok(is_leap)
 }
 
-fn set_back(sql: &Sql, back_ms: u64, now: Moment) -> Result<()> {
-    plan_schedules_again(sql)?;
-    if sql.has_first_schema() {
-        return set_back_in_first_schema(sql, back_ms.cast_signed());
-    }
+/// Returns the cluster's time without its leaps. At level 14, keys age by the cluster's time itself.
+pub(super) fn counted_ms(sql: &Sql, time_ms: u64) -> Result<i64> {
+    let select = "SELECT leaps_ms FROM outrigger_facts";
+    let leaps_ms = if sql.accounts_for_work() {
+        sql.own(select)?.query_one([], |row| row.get(0))?
+    } else {
+        0
+    };
+    Ok(time_ms.cast_signed().saturating_sub(leaps_ms))
+}
 
-    // A key has no entry, but none can need more than its whole life.
-    keys::forget_timeouts(sql, now.time_ms + back_ms)?;
-    let update = "UPDATE outrigger_keys SET end_ms = ?1 WHERE end_ms > ?1";
-    sql.change(update, params![(now.time_ms + keys::LIFE_MS).cast_signed()])?;
+fn set_back(sql: &Sql, back_ms: u64, now: Moment) -> Result<()> {
+    if sql.accounts_for_work() {
+        // A run that is due by the new time, too, is still owed.
+        let delete = "DELETE FROM outrigger_work WHERE rule IS NOT NULL AND at_ms > ?";
+        sql.change(delete, params![now.time_ms.cast_signed()])?;
+    } else if sql.has_first_schema() {
+        plan_schedules_again(sql)?;
+        return set_back_in_first_schema(sql, back_ms.cast_signed());
+    } else {
+        plan_schedules_again(sql)?;
+        // A key has no entry, but none can need more than its whole life.
+        keys::forget_timeouts(sql, now.time_ms + back_ms)?;
+        let update = "UPDATE outrigger_keys SET end_ms = ?1 WHERE end_ms > ?1";
+        sql.change(update, params![(now.time_ms + keys::LIFE_MS).cast_signed()])?;
+    }
 
     add_leap(sql, -back_ms.cast_signed(), now.index.cast_signed())?;
     forget_oldest(sql)
@@ -76,9 +94,16 @@ fn leap_ahead(sql: &Sql, ahead_ms: i64, index: i64) -> Result<()> {
         (-back_ms / 100..=back_ms / 100 + RESTART_MS).contains(&(ahead_ms - back_ms))
     };
     let Some((first, back_ms)) = backwards.into_iter().find(is_undone) else { return Ok(()) };
-    plan_schedules_again(sql)?;
+    if sql.accounts_for_work() {
+        // A run that follows the latest one is right by both clocks, and may have become due meanwhile.
+        let delete = "DELETE FROM outrigger_work AS next WHERE rule IS NOT NULL AND at_ms IS NOT NULL \
+                      AND (at_ms > (SELECT max(last_ms) FROM outrigger_schedule_runs WHERE name = next.name)) IS NOT TRUE";
+        sql.change(delete, &[])?;
+    } else {
+        plan_schedules_again(sql)?;
+        sql.change("UPDATE outrigger_keys SET end_ms = end_ms + ?", params![back_ms])?;
+    }
     move_work(sql, first, index, back_ms)?;
-    sql.change("UPDATE outrigger_keys SET end_ms = end_ms + ?", params![back_ms])?;
 
     let update = "UPDATE outrigger_leaps SET net_ms = max(net_ms - ?, 0) WHERE entry > ?";
     sql.change(update, params![back_ms, first])?;
@@ -87,6 +112,9 @@ fn leap_ahead(sql: &Sql, ahead_ms: i64, index: i64) -> Result<()> {
 
 fn add_leap(sql: &Sql, leap_ms: i64, index: i64) -> Result<()> {
     sql.change("INSERT INTO outrigger_leaps VALUES (?, ?, 0)", params![index, leap_ms])?;
+    if sql.accounts_for_work() {
+        sql.change("UPDATE outrigger_facts SET leaps_ms = leaps_ms + ?", params![leap_ms])?;
+    }
 
     let mut first = 0;
     for (end, net_ms) in spans(sql)? {
@@ -119,14 +147,14 @@ fn spans(sql: &Sql) -> Result<Vec<(i64, i64)>> {
     sql.own(select)?.query_map([], |row| row.try_into())?.collect()
 }
 
-/// Moves the deadlines that the entries from `first` on and before `end` have set.
+/// Moves the deadlines that the entries from `first` on and before `end` have set. The time of a schedule follows from its rule.
 fn move_work(sql: &Sql, first: i64, end: i64, by_ms: i64) -> Result<()> {
     if by_ms == 0 {
         return Ok(());
     }
     [
         "UPDATE outrigger_work SET at_ms = max(at_ms + ?3, 0), due_ms = max(due_ms + ?3, 0) \
-         WHERE entry >= ?1 AND entry < ?2 AND failed_entry IS NULL",
+         WHERE entry >= ?1 AND entry < ?2 AND failed_entry IS NULL AND rule IS NULL",
         "UPDATE outrigger_effects SET give_up_ms = give_up_ms + ?3 WHERE entry >= ?1 AND entry < ?2",
         "UPDATE outrigger_workflows SET delete_ms = max(delete_ms + ?3, 1) WHERE delete_ms IS NOT NULL AND moved >= ?1 AND moved < ?2",
     ]

@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `run` | one call of the program, and what it may ask for |
+//! | `mistakes` | the refusals that make failed work |
 //! | `edits` | what operators write in place of a program |
 //! | `workflows` | their journals as rows, and their wake-ups |
 //! | `keys`, `same_json` | idempotency keys |
@@ -20,6 +21,7 @@ pub(super) mod effect_keys;
 pub(super) mod given_up;
 pub(super) mod keys;
 pub(super) mod leaps;
+mod mistakes;
 pub(super) mod numbers;
 pub(super) mod origins;
 pub(super) mod pauses;
@@ -41,7 +43,7 @@ use serde_json::value::RawValue;
 
 #[cfg(test)]
 pub(super) use self::run::Replied;
-pub(super) use self::run::{Answers, Kind, Ran, error_reply, is_mistake, seed, too_slow};
+pub(super) use self::run::{Answers, Kind, Ran, error_reply, seed, too_slow};
 pub(crate) use self::run::{
     Broken, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules, Run, Said,
     even_null, request,
@@ -86,7 +88,7 @@ pub(super) struct Task {
     attempts: u32,
     /// Of its schedule.
     pub(super) rule: Option<String>,
-    at_ms: Option<i64>,
+    pub(super) at_ms: Option<i64>,
     /// The first schema has none. That of an outcome is the id of its effect.
     pub(super) cause: Option<String>,
     /// The workflow that it wakes in place of a function, and the step whose time is then over.
@@ -104,6 +106,8 @@ pub(crate) struct EffectOptions {
     pub(crate) id: Option<String>,
     /// Whether it is given up if this try fails.
     pub(crate) is_last_try: bool,
+    /// From this time on, each try is the last one.
+    pub(crate) give_up_ms: Option<u64>,
     /// Whether its workflow no longer wants it.
     pub(crate) is_withdrawn: bool,
     /// Whether a workflow or an outcome function gets its result.
@@ -369,15 +373,26 @@ pub(super) fn cancel(sql: &Sql, at: Position) -> Result<bool> {
 pub(super) fn next_due(sql: &Sql) -> Result<Option<u64>> {
     let first = "SELECT at_ms FROM outrigger_work WHERE at_ms IS NOT NULL ORDER BY at_ms LIMIT 1";
     let timer = sql.own(first)?.query_one([], |row| number_at(row, 0)).optional()?;
-    Ok(timer.into_iter().chain(workflows::next_deletion(sql)?).min())
+    let retry = next_retry(sql)?.map(|_| 0);
+    Ok(timer.into_iter().chain(retry).chain(workflows::next_deletion(sql)?).min())
 }
 
-/// Removes the next timer that is due at this entry. Those that the entry has set are last, and wait.
+/// Returns the oldest work that has failed before the running version began. At level 14, `raft` asks for each such retry.
+pub(super) fn next_retry(sql: &Sql) -> Result<Option<Position>> {
+    if !sql.accounts_for_work() {
+        return Ok(None);
+    }
+    let first = "SELECT entry, number FROM outrigger_work WHERE failed_entry < (SELECT max(first) FROM outrigger_versions) \
+                 ORDER BY failed_entry, entry, number LIMIT 1";
+    sql.own(first)?.query_one([], position_of).optional()
+}
+
+/// Removes the next timer that is due, if an entry before `set_before` has set it. Otherwise all timers wait, so that they keep their order.
 /// `with_replays`: also one that only goes on with a workflow for which an earlier entry had no time. Otherwise it looks
 /// past as many of those as an entry would fire.
 pub(super) fn take_due(
     sql: &Sql,
-    index: u64,
+    set_before: u64,
     time_ms: u64,
     with_replays: bool,
 ) -> Result<Option<Task>> {
@@ -388,7 +403,7 @@ pub(super) fn take_due(
          ORDER BY at_ms, entry, number LIMIT 1000) WHERE workflow IS NULL OR step IS NOT NULL LIMIT 1"
     };
     let first = sql.own(first)?.query_one([time_ms.cast_signed()], position_of).optional()?;
-    first.filter(|at| at.0 < index).map_or(Ok(None), |at| take(sql, at, false))
+    first.filter(|at| at.0 < set_before).map_or(Ok(None), |at| take(sql, at, false))
 }
 
 /// Removes a waiting timer, or failed work.
@@ -557,6 +572,7 @@ pub(super) fn options_of_effect(
         Ok(EffectOptions {
             id: newer(row, 8)?,
             is_last_try,
+            give_up_ms: give_up_ms.map(|at_ms| at_ms.max(0).cast_unsigned()),
             is_withdrawn: newer::<bool>(row, 11)?.is_some(),
             has_reader: newer::<String>(row, 7)?.is_some() || workflow.is_some(),
             without_edition: workflow.as_ref().map_or(Ok(false), is_older)?,

@@ -15,7 +15,6 @@ use protocol::tables::functions::{
 use protocol::tables::is_name;
 use protocol::wall_clock_ms;
 
-use crate::machine::Position;
 use crate::os::mutex::locked;
 use crate::tables::schema::Declaration;
 use crate::tables::work::replaced::Replaced;
@@ -23,8 +22,6 @@ use crate::tables::work::replaced::Replaced;
 /// A program can make up the names of its timers. Further names of a kind share [`OTHERS`].
 const MAX_NAMES_OF_KIND: usize = 250;
 const OTHERS: &str = "(others)";
-/// More than the outcomes that can be on their way to the log.
-const MAX_EXHAUSTED: usize = 2000;
 const MINUTES: u64 = 60;
 /// So much of the beginning of a traceback is kept, and as much of its end.
 const TRACEBACK_END_BYTES: usize = 4 << 10;
@@ -56,8 +53,6 @@ struct Counted {
     remembered: Remembered,
     long_workflows: Vec<LongWorkflow>,
     replaced: Arc<Replaced>,
-    /// The effects that have had their last try here. Their outcome does not tell that from a refusal of their function.
-    exhausted: BTreeSet<Position>,
 }
 
 /// What monitors must hear from the tables. It is copied, so that they never wait for those.
@@ -160,19 +155,10 @@ impl Numbers {
     }
 
     /// An effect of this name has failed at its last try.
-    pub(crate) fn note_given_up(&self, name: &str, at: Position) {
+    pub(crate) fn note_given_up(&self, name: &str) {
         let mut counted = locked(&self.0);
         let function = counted.of(Kind::Effect, name);
         (function.given_up, function.troubled_ms) = (function.given_up + 1, wall_clock_ms());
-
-        if counted.exhausted.len() >= MAX_EXHAUSTED {
-            counted.exhausted.pop_first();
-        }
-        counted.exhausted.insert(at);
-    }
-
-    pub(crate) fn is_exhausted(&self, at: Position) -> bool {
-        locked(&self.0).exhausted.contains(&at)
     }
 
     pub(crate) fn remember(&self, remembered: Remembered) {

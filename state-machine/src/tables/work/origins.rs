@@ -86,7 +86,7 @@ impl Span {
 
 impl Paused {
     pub(crate) fn read(sql: &Sql) -> Result<Self> {
-        if !sql.has_present_schema() {
+        if !sql.has_origins() {
             return Ok(Self::default());
         }
         let select = "SELECT first, (SELECT min(first) FROM outrigger_versions WHERE first > v.first), version, paused_ms \

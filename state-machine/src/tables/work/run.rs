@@ -159,6 +159,8 @@ pub(crate) struct Remarks {
     pub(crate) is_timeless: bool,
     /// The attributes of a step's refusal, for its workflow.
     pub(crate) refusal_data: Option<Box<RawValue>>,
+    /// Whether the author has raised the refusal, if the library says so. See [`mistakes`](super::mistakes).
+    pub(crate) is_by_author: Option<bool>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -202,6 +204,8 @@ pub(crate) struct Said {
     pub(crate) data: Option<Box<RawValue>>,
     /// Of the refusal, for the client.
     pub(crate) attributes: Option<Box<RawValue>>,
+    /// See [`Remarks::is_by_author`].
+    pub(crate) by_author: Option<bool>,
     pub(crate) error: Option<String>,
 }
 
@@ -352,11 +356,6 @@ pub(crate) fn error_reply(kind: &str, detail: &str) -> Replied {
     Replied { members, is_error: true }
 }
 
-/// Whether the node has refused a run, although its program has not meant that.
-pub(crate) fn is_mistake(refusal: &Refusal) -> bool {
-    [CONSTRAINT, INVALID_VALUE].contains(&&*refusal.error)
-}
-
 pub(crate) fn too_slow(limit: Duration) -> String {
     format!("it has taken more than {} s", limit.as_secs())
 }
@@ -433,7 +432,8 @@ impl<'a> Answers<'a> {
             Ran::Ended(End::Value(_)) => Ending::Done,
             // Nobody gets this refusal, so the work is kept as failed.
             Ran::Ended(End::Refused(it))
-                if matches!(self.run.kind, Kind::Timer | Kind::Outcome) && is_mistake(it) =>
+                if matches!(self.run.kind, Kind::Timer | Kind::Outcome)
+                    && self.run.is_mistake(self.sql, it) =>
             {
                 Ending::Failed(&format!("{}: {}", it.error, it.detail), None)
             }

@@ -13,7 +13,9 @@
 //! |---|---|
 //! | `journal` | a workflow as it is read and sent, and the rules of cancellation |
 //! | `replay` | what the answer of the program means |
-//! | `agent` | all changes to the rows |
+//! | `agent` | the changes to the rows |
+//! | `races` | a step that succeeds while `first` cancels it |
+//! | `unhandled` | a workflow that a mistake ends on the spot |
 //! | `length` | the workflows that near the limit of steps |
 //!
 //! The loop that drives them, and the proof of a new version, are in the room `entries`.
@@ -21,7 +23,9 @@
 mod agent;
 mod journal;
 mod length;
+mod races;
 mod replay;
+mod unhandled;
 
 use rusqlite::{OptionalExtension, Result, Row, params};
 use serde::Serialize;
@@ -31,7 +35,7 @@ use serde_json::value::RawValue;
 pub(crate) use self::agent::Agent;
 pub(crate) use self::journal::{Refused, Workflow};
 pub(crate) use self::length::long_workflows;
-pub(crate) use self::replay::{Next, Unfit};
+pub(crate) use self::replay::{NewWait, Next, Unfit};
 use super::{json_at, newer, number_at};
 use crate::tables::schema::Declaration;
 use crate::tables::sql::Sql;

@@ -43,7 +43,7 @@ impl<M: RunMode> Step<'_, M> {
                     "the workflow {id} has neither failed nor been parked. For an effect that it waits for, see `outrigger effects`"
                 )));
             }
-            (Action::Retry, State::Halted) => _ = self.retry(id, None)?,
+            (Action::Retry, State::Halted) => _ = self.retry_for_operator(id)?,
             (Action::Park, _) => agent.park(id)?,
             (Action::Drop, _) => self.drop_workflow(id, keep_ms)?,
             (Action::Cancel, _) => {

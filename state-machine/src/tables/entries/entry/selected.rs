@@ -91,6 +91,7 @@ impl<M: RunMode> Step<'_, M> {
                 self.drop_family(id, maybe_sent).map(|()| true)
             }
             (Bulk::RetryWorkflows, Some((State::Halted, name))) => {
+                self.agent().repeat_unhandled(id)?;
                 self.agent().resume(id)?;
                 self.agent().wake_later(id, &name).map(|()| true)
             }

@@ -16,7 +16,7 @@ use super::{Plans, RunMode, Step};
 use crate::tables::sql::Failure;
 use crate::tables::work::numbers::Ending;
 use crate::tables::work::origins::{self, Paused};
-use crate::tables::work::workflows::{self, Next, Outcome, Refused, Unfit, Workflow};
+use crate::tables::work::workflows::{self, NewWait, Next, Outcome, Refused, Unfit, Workflow};
 use crate::tables::work::{self, End, Kind, MAX_JOURNAL_BYTES, Run, Task};
 
 /// Most replays for one command, event or timer. The others wait for a later entry, so that commands get their turn.
@@ -26,12 +26,16 @@ const REPLAYED_BYTES: usize = 1 << 20;
 /// The results of its last wait can take a journal past its limit. It may then still end, or begin again, unless it has more than this (72 MiB).
 const MAX_READ_BYTES: usize = 72 << 20;
 
+const UNHANDLED: &str = "The workflow has not caught that. `outrigger workflows retry` repeats the step, and a new version does not";
+
 /// What an entry may still spend on replays.
 #[derive(Default)]
 pub(super) struct Budget {
     /// Whether it only wakes the tables, or an operator waits to hear what a workflow does.
     pub(super) is_for_replays: bool,
     spent_bytes: usize,
+    /// Whether a workflow has called a command.
+    has_called: bool,
 }
 
 impl Budget {
@@ -90,8 +94,14 @@ impl<M: RunMode> Step<'_, M> {
         }
     }
 
+    /// Lets a halted workflow go on for an operator, who may also repeat a step that the node has refused.
+    pub(super) fn retry_for_operator(&mut self, id: &str) -> Result<bool, M::Stop> {
+        self.agent().repeat_unhandled(id)?;
+        self.retry(id, None)
+    }
+
     /// Lets a halted workflow go on. No replay check has looked at it, so it is replayed even if it still waits.
-    pub(super) fn retry(&mut self, id: &str, mut task: Option<Task>) -> Result<bool, M::Stop> {
+    fn retry(&mut self, id: &str, mut task: Option<Task>) -> Result<bool, M::Stop> {
         self.agent().resume(id)?;
         Ok(self.prove(id, &mut task)? || self.wake(id, task, &mut { REPLAYS })?)
     }
@@ -167,9 +177,10 @@ impl<M: RunMode> Step<'_, M> {
             if !self.budget.spend(bytes) {
                 break Halt::Later;
             }
-            let Some(workflow) = Workflow::running(&self.tables.sql, id)? else {
+            let Some(mut workflow) = Workflow::running(&self.tables.sql, id)? else {
                 break Halt::Waits;
             };
+            self.choose_rules(&mut workflow)?;
             let known = self.woken.len();
             let halt = self.advance(&workflow, replays)?;
             // This loop looks at its own workflow again.
@@ -189,6 +200,69 @@ impl<M: RunMode> Step<'_, M> {
         Ok(has_failed)
     }
 
+    /// A workflow keeps the rules with which it has asked for its first step.
+    fn choose_rules(&mut self, workflow: &mut Workflow) -> rusqlite::Result<()> {
+        // For a workflow without the edition, no package says which steps are compensation.
+        let guesses = self.tables.declaration.guesses_compensation() || workflow.edition.is_none();
+        let may_choose = workflow.is_at_start() && self.tables.sql.accounts_for_work();
+        if may_choose && workflow.guesses_compensation != guesses {
+            workflow.guesses_compensation = guesses;
+            self.agent().set_guessing(&workflow.id, guesses)?;
+        }
+        Ok(())
+    }
+
+    /// Whether an entry may begin a further command of a workflow. The first one always has time, so that each entry gains something.
+    fn may_call(&self) -> bool {
+        self.mode.may_fire_more(self.tables) && !(self.budget.has_called && self.is_turn_over())
+    }
+
+    /// Tests and dry runs refuse each unmarked step, so that the author hears of it before a cancellation meets it.
+    fn refuses(&self, workflow: &Workflow, wait: &NewWait) -> bool {
+        let is_strict = self.tables.is_test || self.tables.storage.is_scratch;
+        (is_strict || workflow.is_owed_cancellation()) && workflow.is_unmarked(wait)
+    }
+
+    /// Asks the code whether the open wait is compensation. A version with marks may have come since that wait began.
+    fn mark_open_wait(
+        &mut self,
+        workflow: &Workflow,
+        number: u32,
+    ) -> Result<Option<Halt>, M::Stop> {
+        let unfit = match workflow.judge(self.replay(workflow)?) {
+            Ok((Next::Waits(Some(NewWait { compensates: Some(mark), .. })), _)) => {
+                self.agent().mark_open_wait(&workflow.id, mark)?;
+                return Ok(None);
+            }
+            Ok(_) => Unfit::Unmarked(number),
+            Err(unfit) => unfit,
+        };
+        Ok(Some(Halt::Fails(unfit.to_string())))
+    }
+
+    /// The function has returned, or has raised a refusal.
+    fn finish(
+        &mut self,
+        workflow: &Workflow,
+        mut outcome: Outcome,
+    ) -> rusqlite::Result<Option<Halt>> {
+        if let Err(refusal) = &mut outcome {
+            if let Some(step) = workflow.unhandled_mistake(refusal) {
+                if !self.agent().note_unhandled(workflow)? {
+                    return Ok(Some(Halt::Fails(format!(
+                        "{}. {UNHANDLED}",
+                        step.describe_refusal()
+                    ))));
+                }
+                refusal.is_mistake = true;
+            }
+            self.count_end(&workflow.name, Ending::Refused);
+        }
+
+        let keep_ms = workflows::keep_ms(&self.tables.declaration, &workflow.name);
+        self.agent().finish(workflow, outcome, keep_ms).map(|()| None)
+    }
+
     /// Does the next thing that a workflow can do.
     fn advance(
         &mut self,
@@ -197,14 +271,16 @@ impl<M: RunMode> Step<'_, M> {
     ) -> Result<Option<Halt>, M::Stop> {
         let id = &workflow.id;
         if let Some(wait) = workflow.open_wait() {
-            if workflow.must_cancel_open_wait() {
+            if workflow.must_mark_open_wait() {
+                return self.mark_open_wait(workflow, wait.number());
+            } else if workflow.must_cancel_open_wait() {
                 return Ok(self.agent().withdraw_for_cancellation(id).map(|()| None)?);
             }
             let mut calls =
                 wait.open_calls().take(if wait.first { 1 } else { usize::MAX }).peekable();
             let halt = calls.peek().is_none().then_some(Halt::Waits);
             for step in calls {
-                if !self.mode.may_fire_more(self.tables) {
+                if !self.may_call() {
                     return Ok(Some(Halt::Later));
                 }
                 match self.call(workflow, step.number, &step.name, &step.args)? {
@@ -218,8 +294,7 @@ impl<M: RunMode> Step<'_, M> {
             return Ok(Some(Halt::Later));
         }
         *replays -= 1;
-        let (number, keep_ms) =
-            (workflow.next_number(), workflows::keep_ms(&self.tables.declaration, &workflow.name));
+        let number = workflow.next_number();
         let (next, changes) = match workflow.judge(self.replay(workflow)?) {
             Ok(replayed) => replayed,
             // A dry run meets workflows that have ended since. Its replay check judges those that still wait.
@@ -229,6 +304,9 @@ impl<M: RunMode> Step<'_, M> {
             Err(unfit) => return Ok(Some(Halt::Fails(unfit.to_string()))),
         };
         self.agent().note_changes(workflow, &changes)?;
+        if workflow.mistake().is_some() && !matches!(next, Next::Ends(_)) {
+            self.agent().note_handled(id)?;
+        }
         if self.tables.storage.is_scratch && matches!(next, Next::Ends(_) | Next::Again(_)) {
             let numbers = &self.tables.database().numbers;
             numbers.note(
@@ -239,18 +317,19 @@ impl<M: RunMode> Step<'_, M> {
             );
         }
         match next {
-            Next::Waits => return Ok(Some(Halt::Waits)),
-            Next::Ends(outcome) => {
-                if outcome.is_err() {
-                    self.count_end(&workflow.name, Ending::Refused);
-                }
-                self.agent().finish(workflow, outcome, keep_ms)?;
+            Next::Waits(_) => return Ok(Some(Halt::Waits)),
+            Next::Ends(outcome) => return Ok(self.finish(workflow, outcome)?),
+            Next::Wait(ref wait) if self.refuses(workflow, wait) => {
+                return Ok(Some(Halt::Fails(Unfit::Unmarked(number).to_string())));
             }
             Next::Again(args) => self.agent().begin_again(workflow, &args)?,
             // A command that fails is not in the journal, so that the next version may call another one.
             Next::Wait(ref wait)
                 if let Some(call) = wait.only_call().filter(|_| !workflow.must_cancel(wait)) =>
             {
+                if !self.may_call() {
+                    return Ok(Some(Halt::Later));
+                }
                 match self.call(workflow, number, &call.name, call.args())? {
                     Ok(outcome) => self.agent().add_call(workflow, (wait, call), &outcome)?,
                     Err(halt) => return Ok(Some(halt)),
@@ -292,6 +371,7 @@ impl<M: RunMode> Step<'_, M> {
         if self.is_paused(name) {
             return Ok(Err(Halt::Paused(name.to_owned())));
         }
+        self.budget.has_called = true;
         let (work, cause) =
             (format!("{}, step {number}", workflow.id), workflow.cause_of(number, &[], name, args));
         let run = Run {
@@ -303,9 +383,12 @@ impl<M: RunMode> Step<'_, M> {
         let fails = |error| Halt::Fails(format!("step {number}, the call of {name}: {error}"));
         Ok(match self.run(&run)? {
             End::Value(value) => Ok(Ok(String::from_utf8_lossy(&value).into_owned())),
-            End::Refused(Refusal { error: kind, detail, .. }) => {
+            End::Refused(refusal) => {
+                let sql = &self.tables.sql;
+                let is_mistake = sql.accounts_for_work() && run.is_mistake(sql, &refusal);
+                let Refusal { error: kind, detail, .. } = refusal;
                 let data = run.remarks.into_inner().and_then(|it| it.refusal_data);
-                let refused = Refused { kind, detail, data }.checked();
+                let refused = Refused { kind, detail, data, is_mistake }.checked();
                 refused.map(Err).map_err(|unfit| fails(unfit.to_string()))
             }
             End::Raised(error) | End::Failed(error) => Err(fails(error)),

@@ -233,10 +233,11 @@ impl Agent<'_> {
     }
 
     pub(crate) fn end_step(&mut self, id: &str, number: u32, outcome: Outcome) -> Result<()> {
-        let select = "SELECT kind, is_first, withdrawn IS NOT NULL FROM outrigger_steps WHERE workflow = ? AND number = ? AND ended_ms IS NULL";
-        let read =
-            |row: &Row<'_>| Ok((Kind::at(row, 0)?, row.get::<_, bool>(1)?, row.get::<_, bool>(2)?));
-        let Some((kind, is_first, is_withdrawn)) =
+        let select = "SELECT kind, is_first, withdrawn IS NOT NULL, wait FROM outrigger_steps WHERE workflow = ? AND number = ? AND ended_ms IS NULL";
+        let read = |row: &Row<'_>| {
+            Ok((Kind::at(row, 0)?, row.get::<_, bool>(1)?, row.get::<_, bool>(2)?, row.get(3)?))
+        };
+        let Some((kind, is_first, is_withdrawn, first_step)) =
             self.sql.own(select)?.query_one(params![id, number], read).optional()?
         else {
             return Ok(());
@@ -245,7 +246,7 @@ impl Agent<'_> {
         let [value, refusal, detail] = columns(&outcome);
         let update = "UPDATE outrigger_steps SET ended_ms = ?, value = ?, refusal = ?, detail = ? WHERE workflow = ? AND number = ?";
         self.sql.change(update, params![self.now(), value, refusal, detail, id, number])?;
-        self.note_refusal_data(id, number, &outcome)?;
+        self.note_refusal(id, number, &outcome)?;
         if kind.is_pause() {
             self.sql.change(
                 "DELETE FROM outrigger_work WHERE workflow = ? AND step = ?",
@@ -257,12 +258,23 @@ impl Agent<'_> {
         }
         let open = "SELECT 1 FROM outrigger_steps WHERE workflow = ? AND ended_ms IS NULL ORDER BY number DESC";
         if !self.sql.own(open)?.exists([id])? {
+            match (self.sql.accounts_for_work(), is_first) {
+                (true, true) => self.let_late_success_win(id, first_step)?,
+                (true, false) => self.detach_unseen_children(id, first_step)?,
+                (false, _) => {}
+            }
             self.woken.push(id.to_owned());
         }
         Ok(())
     }
 
-    fn note_refusal_data(&self, id: &str, number: u32, outcome: &Outcome) -> Result<()> {
+    fn note_refusal(&self, id: &str, number: u32, outcome: &Outcome) -> Result<()> {
+        if outcome.as_ref().is_err_and(|refusal| refusal.is_mistake) {
+            let update =
+                "UPDATE outrigger_steps SET is_mistake = 1 WHERE workflow = ? AND number = ?";
+            self.sql.change(update, params![id, number])?;
+        }
+
         let data = outcome.as_ref().err().and_then(Refused::data);
         let update =
             "UPDATE outrigger_steps SET refusal_data = ? WHERE workflow = ? AND number = ?";
@@ -362,6 +374,19 @@ impl Agent<'_> {
         Ok(())
     }
 
+    /// Call it before the first step of a workflow, which then keeps this rule.
+    pub(crate) fn set_guessing(&self, id: &str, guesses: bool) -> Result<()> {
+        let update = "UPDATE outrigger_workflows SET guesses_compensation = ? WHERE id = ?";
+        self.sql.change(update, params![guesses.then_some(true), id]).map(drop)
+    }
+
+    /// Takes what a corrected version says about the open wait.
+    pub(crate) fn mark_open_wait(&self, id: &str, compensates: bool) -> Result<()> {
+        let update = "UPDATE outrigger_steps SET compensates = ?2 \
+                      WHERE workflow = ?1 AND wait = (SELECT max(wait) FROM outrigger_steps WHERE workflow = ?1)";
+        self.sql.change(update, params![id, compensates]).map(drop)
+    }
+
     /// Adds a wait whose only step is a command that has just run.
     pub(crate) fn add_call(
         &mut self,
@@ -370,7 +395,8 @@ impl Agent<'_> {
         outcome: &Outcome,
     ) -> Result<()> {
         let ([value, refusal, detail], number) = (columns(outcome), workflow.next_number());
-        let insert = "INSERT INTO outrigger_steps VALUES (?1, ?2, ?2, 0, 'call', ?3, ?4, ?4, NULL, NULL, ?5, ?6, ?7, ?8, ?9, NULL)";
+        let insert = "INSERT INTO outrigger_steps (workflow, number, wait, is_first, kind, name, began_ms, ended_ms, args, value, refusal, detail, compensates) \
+                      VALUES (?1, ?2, ?2, 0, 'call', ?3, ?4, ?4, ?5, ?6, ?7, ?8, ?9)";
         let (now, args) = (self.now(), call.args().get());
         let values = params![
             workflow.id,
@@ -385,7 +411,7 @@ impl Agent<'_> {
         ];
         self.sql.change(insert, values)?;
         note_length(self.sql, &workflow.id, number)?;
-        self.note_refusal_data(&workflow.id, number, outcome)
+        self.note_refusal(&workflow.id, number, outcome)
     }
 
     /// Call it before [`Self::begin_wait`].
@@ -408,7 +434,8 @@ impl Agent<'_> {
             } else {
                 None
             };
-            let insert = "INSERT INTO outrigger_steps VALUES (?, ?, ?, ?, ?, ?, ?, NULL, NULL, ?, ?, NULL, NULL, NULL, ?, NULL)";
+            let insert = "INSERT INTO outrigger_steps (workflow, number, wait, is_first, kind, name, began_ms, link, args, compensates) \
+                          VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
             let (kind, args) = (step.kind.name(), step.args().get());
             self.sql.change(
                 insert,
@@ -543,6 +570,7 @@ impl Agent<'_> {
 
     pub(crate) fn begin_again(&mut self, workflow: &Workflow, args: &RawValue) -> Result<()> {
         let (id, cause) = (&workflow.id, causes::hash(&[&workflow.cause, "again"]));
+        self.release_refused_children(id, self.now())?;
         self.sql.change("DELETE FROM outrigger_steps WHERE workflow = ?", params![id])?;
         forget_length(self.sql, id)?;
         let update = "UPDATE outrigger_workflows SET changed_at = NULL, edition = (SELECT edition FROM outrigger_facts) WHERE id = ?";
@@ -576,6 +604,12 @@ impl Agent<'_> {
 
     fn end(&mut self, id: &str, state: &str, outcome: Outcome, keep_ms: u64) -> Result<()> {
         let delete_ms = self.after(keep_ms).next_multiple_of(DELETION_STEP_MS).cast_signed();
+        // A mistake that goes to the parent is kept for a retry.
+        let delete_ms = (!outcome.as_ref().is_err_and(|it| it.is_mistake)).then_some(delete_ms);
+        if let Some(delete_ms) = delete_ms {
+            self.release_refused_children(id, delete_ms)?;
+        }
+
         let error = outcome.as_ref().err().map(|it| format!("{}: {}", it.kind, it.detail));
         let update = "UPDATE outrigger_workflows SET state = ?, ended_ms = ?, delete_ms = ?, result = ?, error = ? WHERE id = ? \
                       RETURNING parent, parent_step";

@@ -1,7 +1,8 @@
 //! A workflow with its journal, as the program gets it.
 //!
 //! A cancellation is only a flag. Whether the function has been told follows from the journal. Whether it is compensating
-//! is what its library says with a step, or else follows from the journal, too.
+//! is what its library says with a step. A step after a refusal for which the library says nothing is *unmarked*. It may be a refund,
+//! which must not be cut short, or a charge, which must not begin. So a cancellation that meets such a step lets the workflow fail.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,11 @@ pub(super) const LOST: &str = "lost";
 /// The same for a step whose workflow was cancelled.
 pub(super) const CANCELLED: &str = "cancelled";
 
+/// The place of this column in `outrigger_workflows`.
+const GUESSES_COMPENSATION: usize = 22;
+
 #[derive(Debug, Serialize)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Workflow {
     pub(crate) id: String,
     #[serde(skip)]
@@ -41,6 +46,9 @@ pub(crate) struct Workflow {
     pub(super) cause: String,
     #[serde(skip)]
     is_cancelled: bool,
+    /// Whether it has begun before level 15, or with an older package. Its unmarked steps then count as compensation, up to the next pause.
+    #[serde(skip)]
+    pub(crate) guesses_compensation: bool,
 }
 
 /// The steps that the function waits for at one time.
@@ -53,7 +61,7 @@ pub(crate) struct Wait {
     #[serde(skip_serializing_if = "Option::is_none")]
     winner: Option<usize>,
     #[serde(skip)]
-    compensates: Option<bool>,
+    pub(super) compensates: Option<bool>,
     pub(super) steps: Vec<Step>,
 }
 
@@ -67,7 +75,7 @@ pub(crate) struct Step {
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Box<RawValue>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    refused: Option<Refused>,
+    pub(super) refused: Option<Refused>,
     #[serde(skip)]
     ended_ms: Option<u64>,
     #[serde(skip)]
@@ -81,11 +89,14 @@ pub(crate) struct Refused {
     /// Its attributes. Only the library reads them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) data: Option<Box<RawValue>>,
+    /// Whether it is a [mistake](crate::tables::work::mistakes) of a step, or has ended a child as one.
+    #[serde(skip)]
+    pub(crate) is_mistake: bool,
 }
 
 impl Refused {
     pub(super) fn new(kind: &str, detail: impl Into<String>) -> Self {
-        Self { kind: kind.to_owned(), detail: detail.into(), data: None }
+        Self { kind: kind.to_owned(), detail: detail.into(), data: None, is_mistake: false }
     }
 
     pub(super) fn data(&self) -> Option<&str> {
@@ -143,6 +154,8 @@ impl Workflow {
                 is_child: row.get_ref(8)? != ValueRef::Null,
                 edition: newer(row, 15)?,
                 changed_at: serde_json::from_str(&changed_at).unwrap_or_default(),
+                guesses_compensation: !sql.accounts_for_work()
+                    || newer::<bool>(row, GUESSES_COMPENSATION)?.is_some(),
             })
         };
         let Some(mut it) = sql.own(select)?.query_one([id], read).optional()? else {
@@ -169,6 +182,7 @@ impl Workflow {
                 is_there.then(|| json_at(row, column)).transpose()
             };
             let (refusal, data): (Option<String>, _) = (row.get(12)?, json(15)?);
+            let is_mistake = newer::<bool>(row, 16)?.is_some();
             let step = Step {
                 number,
                 kind: Kind::at(row, 4)?,
@@ -179,6 +193,7 @@ impl Workflow {
                     kind,
                     detail,
                     data,
+                    is_mistake,
                 }),
                 ended_ms: row.get::<_, Option<i64>>(7)?.map(i64::cast_unsigned),
                 withdrawn: row.get(8)?,
@@ -189,6 +204,11 @@ impl Workflow {
         }
         it.waits.iter_mut().for_each(Wait::sum_up);
         Ok(Some(it))
+    }
+
+    /// Whether it has asked for no step yet.
+    pub(crate) fn is_at_start(&self) -> bool {
+        self.waits.is_empty()
     }
 
     /// Returns the workflow as this message would leave it, if a step waits for the message. No row changes.
@@ -269,7 +289,7 @@ impl Workflow {
     }
 
     /// Whether it was cancelled, and the function has not been told.
-    pub(super) fn is_owed_cancellation(&self) -> bool {
+    pub(crate) fn is_owed_cancellation(&self) -> bool {
         self.is_cancelled && !self.knows_of_cancellation()
     }
 
@@ -283,6 +303,54 @@ impl Workflow {
         self.ended_waits().iter().rfind(decides).is_some_and(|it| it.refusal().is_some())
     }
 
+    /// Whether the function has caught a refusal, and has not said since whether it compensates or goes on.
+    fn follows_refusal(&self) -> bool {
+        let decides = |wait: &&Wait| wait.refusal().is_some() || wait.compensates.is_some();
+        let newest = self.ended_waits().iter().rfind(decides);
+        newest.is_some_and(|wait| wait.refusal().is_some() || wait.compensates == Some(true))
+    }
+
+    fn is_unmarked_at(
+        &self,
+        compensates: Option<bool>,
+        mut kinds: impl Iterator<Item = Kind>,
+    ) -> bool {
+        // A cancellation always interrupts a `receive`, and comes only once.
+        compensates.is_none()
+            && !self.guesses_compensation
+            && self.follows_refusal()
+            && !self.knows_of_cancellation()
+            && !kinds.any(|kind| kind == Kind::Receive)
+    }
+
+    /// Whether nobody knows what a cancellation should do to this wait.
+    pub(crate) fn is_unmarked(&self, wait: &NewWait) -> bool {
+        self.is_unmarked_at(wait.compensates, wait.steps.iter().map(|step| step.kind))
+    }
+
+    /// Whether a cancellation has met the open wait, and that wait is unmarked.
+    pub(crate) fn must_mark_open_wait(&self) -> bool {
+        self.open_wait().is_some_and(|wait| {
+            self.is_owed_cancellation()
+                && wait.steps.iter().any(Step::is_wanted)
+                && self.is_unmarked_at(wait.compensates, wait.steps.iter().map(|step| step.kind))
+        })
+    }
+
+    /// Returns the first step of the last wait whose refusal is a mistake.
+    pub(crate) fn mistake(&self) -> Option<&Step> {
+        let is_mistake = |step: &&Step| step.refused.as_ref().is_some_and(|it| it.is_mistake);
+        self.waits.last()?.steps.iter().find(is_mistake)
+    }
+
+    /// Returns the step whose mistake ends the function on the spot, if that ends with this refusal.
+    ///
+    /// `all` raises only its first refusal, so the mistake can be that of a later step.
+    pub(crate) fn unhandled_mistake(&self, end: &Refused) -> Option<&Step> {
+        let raised = self.waits.last()?.refusal()?.refused.as_ref()?;
+        self.mistake().filter(|_| raised.kind == end.kind)
+    }
+
     fn must_cancel_at(
         &self,
         compensates: Option<bool>,
@@ -293,7 +361,11 @@ impl Workflow {
                 // A refund may sleep between its tries. But a message need never come.
                 Some(true) => kinds.any(|it| it == Kind::Receive),
                 Some(false) => true,
-                None => kinds.any(Kind::is_pause) || !self.is_compensating(),
+                None => {
+                    !self.guesses_compensation
+                        || kinds.any(Kind::is_pause)
+                        || !self.is_compensating()
+                }
             }
     }
 
@@ -312,6 +384,11 @@ impl Workflow {
 }
 
 impl Wait {
+    /// Returns the number of its first step.
+    pub(crate) fn number(&self) -> u32 {
+        self.steps[0].number
+    }
+
     /// No step outlives its wait, so also a `first` has ended only when all of its steps have.
     fn sum_up(&mut self) {
         self.ended_ms =
@@ -339,6 +416,13 @@ impl Wait {
 }
 
 impl Step {
+    /// Describes a step that was refused.
+    pub(crate) fn describe_refusal(&self) -> String {
+        let refusal =
+            self.refused.as_ref().map_or_default(|it| format!("{}: {}", it.kind, it.detail));
+        format!("step {}, the {} of {}: {refusal}", self.number, self.kind.name(), self.name)
+    }
+
     fn is_timeout(&self) -> bool {
         self.kind == Kind::Sleep || self.kind == Kind::Receive && self.refused.is_some()
     }

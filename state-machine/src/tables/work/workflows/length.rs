@@ -33,7 +33,7 @@ pub(crate) fn long_workflows(sql: &Sql) -> Result<Vec<LongWorkflow>> {
         |row: &Row<'_>| Ok(LongWorkflow { name: row.get(0)?, id: row.get(1)?, steps: row.get(2)? });
 
     let mut found = Vec::<LongWorkflow>::new();
-    while sql.has_present_schema() && found.len() < MAX_NAMED {
+    while sql.has_origins() && found.len() < MAX_NAMED {
         let after = found.last().map_or("", |last| &last.name);
         let Some(workflow) = sql.own(next)?.query_map([after], read)?.next() else { break };
         found.push(workflow?);

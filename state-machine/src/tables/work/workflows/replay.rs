@@ -20,8 +20,8 @@ const MAX_CHANGES: usize = 100;
 
 /// What a workflow does after the steps in its journal.
 pub(crate) enum Next {
-    /// It has come to its open wait.
-    Waits,
+    /// It has come to its open wait, and says this about it.
+    Waits(Option<NewWait>),
     Wait(NewWait),
     Ends(Outcome),
     Again(Box<RawValue>),
@@ -41,7 +41,7 @@ pub(crate) struct NewWait {
     #[serde(default)]
     pub(super) first: bool,
     /// `None` if the library cannot tell.
-    pub(super) compensates: Option<bool>,
+    pub(crate) compensates: Option<bool>,
     pub(super) steps: Vec<NewStep>,
 }
 
@@ -85,6 +85,11 @@ pub(crate) enum Unfit {
     Failed(String),
     #[error("its journal would have more than {MAX_STEPS} steps or {} MiB. End each round of a long loop with flow.again", .0 >> 20)]
     TooLong(usize),
+    #[error(
+        "step {0} follows a refusal that the workflow has caught, and a cancellation cannot tell whether that step is compensation. \
+         Write flow.beginCompensation() before it if it undoes earlier steps, or flow.endCompensation() if the workflow goes on"
+    )]
+    Unmarked(u32),
     #[error("the answer of its library is invalid: {0}")]
     Invalid(String),
 }
@@ -221,7 +226,9 @@ impl Workflow {
         }
         let next = match self.waits.get(answer.passed) {
             None => self.next(answer)?,
-            Some(_) if answer.matches && answer.passed == self.ended_waits().len() => Next::Waits,
+            Some(_) if answer.matches && answer.passed == self.ended_waits().len() => {
+                Next::Waits(answer.wait)
+            }
             Some(wait) => {
                 let was = words(wait.first, wait.steps.iter().map(|it| (it.kind, &*it.name)));
                 let now = match (&answer.wait, &answer.refused) {
