@@ -9,7 +9,7 @@ use bytes::Bytes;
 use protocol::level::Level;
 use protocol::machine::CommandResult;
 use protocol::machine::entries::{Entry, EntryKind};
-use protocol::tables::execution::Cause;
+use protocol::tables::execution::{Cause, Turn};
 use protocol::tables::functions::{Counts, Kind};
 use protocol::tables::inspection::Unfit;
 use protocol::tables::recorded_changes::RecordedChanges;
@@ -36,6 +36,8 @@ pub(super) struct Subject<'a> {
     pub(super) entry: &'a Entry,
     pub(super) caller: Option<&'a str>,
     pub(super) level: Level,
+    /// Of its run in the log, if it meets the same data now.
+    pub(super) turn: Turn,
 }
 
 /// What a version has done at an entry.
@@ -50,7 +52,10 @@ struct Outcome {
 }
 
 impl Outcome {
-    async fn of(trial: &Trial, &Subject { index, entry, caller, level, .. }: &Subject<'_>) -> Self {
+    async fn of(
+        trial: &Trial,
+        &Subject { index, entry, caller, level, turn, .. }: &Subject<'_>,
+    ) -> Self {
         let failed = |why, is_unmigrated| Self {
             result: CommandResult::Skipped,
             logged: Logged::default(),
@@ -58,7 +63,7 @@ impl Outcome {
             failure: Some(why),
             is_unmigrated,
         };
-        let mut ran = match trial.run(index, entry, caller, level).await {
+        let mut ran = match trial.run(index, entry, caller, level, turn).await {
             Ok(ran) => ran,
             Err(error) => return failed(error.to_string(), false),
         };

@@ -18,7 +18,7 @@ use protocol::machine::{
     CommandResult, FinishRestore, Info, MAX_CHUNK_BYTES, QueryError, ReadSnapshot, Reads,
     Restoring, StateMachineServiceClient, WriteRestore,
 };
-use protocol::tables::execution::{Ran, Repetition, Run, RunRequest};
+use protocol::tables::execution::{Ran, Repetition, Run, RunRequest, Turn};
 use protocol::tables::functions::Functions;
 use protocol::tables::inspection::Inspection;
 use protocol::tables::replay_check::ReplayCheck;
@@ -238,8 +238,10 @@ impl Trial {
         entry: &Entry,
         caller: Option<&str>,
         level: Level,
+        turn: Turn,
     ) -> Result<Ran> {
-        let batch = RunRequest { records_changes: true, ..batch_of(index, entry, caller, level) };
+        let batch =
+            RunRequest { records_changes: true, turn, ..batch_of(index, entry, caller, level) };
         let ran = self.run_batch(batch).await?;
         self.restart().await?;
         Ok(ran)
@@ -259,8 +261,7 @@ impl Trial {
 
     /// The node limits each call of a program with tables. Their migrations can take long.
     async fn run_batch(&self, request: RunRequest) -> Result<Ran> {
-        // The future is large, and those of all callers would be, too.
-        Box::pin(self.call(self.machine.client.run(within(MAX_DEADLINE), BOOT, request))).await
+        self.call(self.machine.client.run(within(MAX_DEADLINE), BOOT, request)).await
     }
 
     /// Lets its tables execute and commit writes of the log.
@@ -333,19 +334,22 @@ impl Trial {
         self.machine.client.attach(within(limit), self.attach_request()).await
     }
 
-    async fn call<T, E: Display>(
+    fn call<T, E: Display>(
         &self,
         call: impl Future<Output = Result<Result<T, E>, RpcError>>,
-    ) -> Result<T> {
-        let error = match call.await.map_err(|error| anyhow!("no answer: {error}"))? {
-            Ok(answer) => return Ok(answer),
-            Err(error) => error.to_string(),
-        };
-        // Only `attach` says why a program has ended.
-        match self.attach(ANSWER_LIMIT).await {
-            Ok(Err(AttachError::NotRunning(failure))) => bail!(failure.reason),
-            Ok(_) | Err(_) => bail!(error),
-        }
+    ) -> impl Future<Output = Result<T>> {
+        // The future has room for the largest request several times, and so would those of all callers.
+        Box::pin(async move {
+            let error = match call.await.map_err(|error| anyhow!("no answer: {error}"))? {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error.to_string(),
+            };
+            // Only `attach` says why a program has ended.
+            match self.attach(ANSWER_LIMIT).await {
+                Ok(Err(AttachError::NotRunning(failure))) => bail!(failure.reason),
+                Ok(_) | Err(_) => bail!(error),
+            }
+        })
     }
 }
 

@@ -165,7 +165,7 @@ impl<'a> Preview<'a> {
             let (timers, count) = self.timers().await?;
             self.try_all("waiting timers", timers, count).await?;
         } else if let Some(old) = self.old.filter(|_| agenda.wake_at_ms.is_some()) {
-            Box::pin(self.let_time_pass(old)).await?;
+            self.let_time_pass(old).await?;
         }
         self.try_all(
             "outcomes of waiting effects (the effects themselves are not tried)",
@@ -278,7 +278,7 @@ impl<'a> Preview<'a> {
             }
             tried += 1;
             let [old, new];
-            ([old, new], end) = Box::pin(self.try_one(sample)).await;
+            ([old, new], end) = self.try_one(sample).await;
             if let (Ok(CommandResult::Done(_)), Err(_)) = (&old, &new) {
                 self.broken.push(sample.name.clone());
             }

@@ -55,6 +55,19 @@ pub struct RunRequest {
     pub records_changes: bool,
     /// The earlier batches whose result entries come after the first entry of this one, the oldest first.
     pub overlapping: Vec<EarlierBatch>,
+    /// For a dry run of one entry: where the leader's run of that entry has stopped.
+    pub turn: Turn,
+}
+
+/// How much background work an entry has done, if it has left further work to later entries. The log stores it with the writes.
+#[derive(Clone, Copy, PartialEq, Eq, Message, Serialize, Deserialize)]
+pub struct Turn {
+    /// How many timers it has fired.
+    #[prost(uint32, optional, tag = 1)]
+    pub timers: Option<u32>,
+    /// How many commands its workflows have called.
+    #[prost(uint32, optional, tag = 2)]
+    pub calls: Option<u32>,
 }
 
 /// A batch of this leader. The entries before its result entry have arrived before the batch had ended.

@@ -172,6 +172,7 @@ impl Past<'_> {
                 caller: callers.of(index),
                 // The new version may use what the level of that entry has lacked, but will never run at it.
                 level: *level,
+                turn: Logged::of(&self.runs[&index].writes).turn,
             };
             let migration = findings.compare(&self.trials, &subject).await;
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use protocol::machine::agenda::Event;
 use protocol::machine::entries::Entry;
 use protocol::tables::Invocation;
+use protocol::tables::execution::Turn;
 use protocol::tables::inspection::Unfit;
 use state_machine::tables::Logged;
 
@@ -61,7 +62,7 @@ impl Present<'_> {
         pair.at.last.index = pair.at.last.index.next();
 
         self.compare(&pair, commands).await;
-        Box::pin(self.compare_schedules(&pair)).await;
+        self.compare_schedules(&pair).await;
         if let Some(first) = first_entry {
             self.findings.comparison.first = first;
         }
@@ -121,6 +122,7 @@ impl Present<'_> {
                 entry: &entry,
                 caller: caller.as_deref(),
                 level: pair.at.level,
+                turn: Turn::default(),
             };
             self.findings.compare(&pair.trials, &subject).await;
         }
@@ -129,8 +131,14 @@ impl Present<'_> {
     async fn compare_schedules(&mut self, pair: &Pair) {
         let entry = Entry::with_event(&Event::default(), pair.at.time_ms.max(1));
         let index = pair.at.last.index.0 + 1;
-        let subject =
-            Subject { logged_at: index, index, entry: &entry, caller: None, level: pair.at.level };
+        let subject = Subject {
+            logged_at: index,
+            index,
+            entry: &entry,
+            caller: None,
+            level: pair.at.level,
+            turn: Turn::default(),
+        };
         self.findings.compare_schedules(&pair.trials, &subject).await;
     }
 

@@ -18,7 +18,7 @@ use protocol::level::FLOOR;
 use protocol::machine::MAX_PROGRAM_BATCH_COMMANDS;
 use protocol::machine::entries::{EntryBatchBuilder, EntryHeader};
 use protocol::tables::brakes::Pause;
-use protocol::tables::execution::{Cause, EarlierBatch, PausedSince, Ran, RunRequest};
+use protocol::tables::execution::{Cause, EarlierBatch, PausedSince, Ran, RunRequest, Turn};
 
 use super::queue::Queue;
 use crate::command::{Command, ResultPart};
@@ -213,6 +213,7 @@ impl Runner {
             holds_effects: sessions.holds_effects(),
             records_changes: false,
             overlapping,
+            turn: Turn::default(),
         })
     }
 

@@ -30,6 +30,7 @@ impl<L: Launcher> TablesMachine for WithTables<L> {
         tables.paused.clone_from(&request.paused);
         tables.pauses.clone_from(&request.pauses);
         tables.turns.overlapping.clone_from(&request.overlapping);
+        tables.turns.logged = request.turn;
         tables.holds_effects = request.holds_effects;
         tables.replay_checks.is_rolled_back = request.is_rolled_back;
         let (given_up, budget) = (&request.given_up, Duration::from_millis(request.budget_ms));

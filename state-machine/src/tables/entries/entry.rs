@@ -114,6 +114,8 @@ pub(crate) struct Step<'a, M> {
     budget: Budget,
     /// How long timers, outcomes and workflows have run.
     background_time: Duration,
+    /// How many commands its workflows have called.
+    calls: u32,
     writes: Xxh3,
     /// Whether the node has refused its command for a backlog. Nothing else is refused for one.
     is_overloaded: bool,
@@ -148,6 +150,7 @@ impl<'a, M: RunMode> Step<'a, M> {
             woken: Vec::new(),
             budget: Budget::default(),
             background_time: Duration::ZERO,
+            calls: 0,
             writes,
             is_overloaded: false,
             has_timed_out: false,

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use prost::{Message, Oneof};
 use protocol::level::Level;
 use protocol::tables::edits::Edit;
+use protocol::tables::execution::Turn;
 use rusqlite::types::{Value, ValueRef};
 use serde::Deserialize;
 use serde_json::json;
@@ -55,6 +56,9 @@ pub(crate) struct Writes {
     /// Whether they then get those of level 15.
     #[prost(bool, tag = 10)]
     pub(crate) adds_accounting: bool,
+    /// Only a dry run reads it.
+    #[prost(message, optional, tag = 11)]
+    pub(crate) turn: Option<Turn>,
 }
 
 /// A program declares it, and the leader's run of it is a write.

@@ -35,7 +35,7 @@ impl Node {
         self.slowly(&commands);
     }
 
-    fn slowly(&mut self, commands: &[String]) {
+    fn slowly(&mut self, commands: &[String]) -> Ran {
         let (slow, entries) = (Slow::default(), self.entries(commands));
         let options = RunOptions {
             rules: &slow,
@@ -47,6 +47,7 @@ impl Node {
         };
         let ran = self.tables.run_once(options, &entries).unwrap().0;
         assert_eq!(commit(self, &ran), None);
+        ran
     }
 
     /// Says that so many further entries have arrived while the batch from this entry on was running.
@@ -109,4 +110,20 @@ fn timer_that_sets_itself_without_a_delay_fires_once_in_each_batch() {
     node.batch(&[call(json!([note("a")])), call(json!([note("b")]))]).unwrap();
     node.event(&Event::default()).unwrap();
     assert_eq!(node.order(), "9 a b 8");
+}
+
+/// Found with 200 slow timers: the dry run fired 10 s of them at each entry, and ran out of time.
+#[test]
+fn dry_run_stops_where_the_leader_has_stopped() {
+    let timers = json!(["t1", "t2"].map(|text| timer(&[note(text)])));
+    let start = call(json!([workflows::start("a", &[1, 2].map(workflows::insert))]));
+    let [mut leader, mut dry_run] = [Node::new(), Node::new()];
+    dry_run.tables.storage.is_scratch = true;
+
+    leader.run(timers.clone());
+    let ran = leader.slowly(std::slice::from_ref(&start));
+    dry_run.run(timers);
+    dry_run.tables.turns.logged = Logged::of(&ran.runs[0].writes).turn;
+    dry_run.slowly(&[start]);
+    assert_eq!([leader.values(), dry_run.values()], [r#"[["t1"],[1]]"#; 2]);
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
+use protocol::tables::execution::Turn;
 use rusqlite::types::Value;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -20,6 +21,8 @@ pub struct Logged {
     pub changes_edition: bool,
     /// In their order.
     pub effects: Vec<PlannedEffect>,
+    /// Where it has left due work to later entries.
+    pub turn: Turn,
 }
 
 /// An effect that an entry has planned.
@@ -65,6 +68,7 @@ impl Logged {
             .chain(logged.effects.first().map(|it| &*it.name))
             .for_each(|it| shape.update(it.as_bytes()));
         logged.shape = shape.digest();
+        logged.turn = writes.turn.unwrap_or_default();
         if !writes.migrations.is_empty() {
             let Writes { time_ms, level, migrations, key_of_migrations, tables, .. } = writes;
             let alone = Writes {

@@ -5,11 +5,12 @@
 //! are: the entries before the result entry of that run.
 //!
 //! An entry also fires timers only for one [`TURN`]. The timers that are left then wait in the same way, as if that entry had set them.
-//! Only the leader decides this, and its writes say what has fired. So no copy needs to know the turns.
+//! Only the leader decides this, and its writes say what has fired. So no copy needs to know the turns. A dry run has no
+//! clock for them, because both versions must stop at the same place. It stops where the log says that the leader has stopped.
 
 use std::time::Duration;
 
-use protocol::tables::execution::EarlierBatch;
+use protocol::tables::execution::{EarlierBatch, Turn};
 
 use super::{RunMode, Step};
 use crate::machine::mishaps::FAILURES_PER_ENTRY;
@@ -17,7 +18,7 @@ use crate::tables::schema::schedule_runs;
 use crate::tables::work::{self, Task, origins, workflows};
 
 /// It must be the same on all nodes.
-const TIMERS_PER_ENTRY: usize = 1000;
+const TIMERS_PER_ENTRY: u32 = 1000;
 /// After so much time for background work, an entry begins no further timer, and no further step of a workflow.
 const TURN: Duration = Duration::from_millis(100);
 
@@ -26,6 +27,8 @@ const TURN: Duration = Duration::from_millis(100);
 pub(crate) struct Turns {
     /// Of the running batch.
     pub(crate) overlapping: Vec<EarlierBatch>,
+    /// Of the entry of a dry run.
+    pub(crate) logged: Turn,
     /// The last entry that has used up its turn.
     used_up_at: Option<u64>,
 }
@@ -40,10 +43,29 @@ impl Turns {
 
 impl<M: RunMode> Step<'_, M> {
     /// Whether background work has had its time in this entry.
-    pub(super) fn is_turn_over(&self) -> bool {
-        // A dry run compares two versions, so neither may stop earlier than the other.
+    fn is_turn_over(&self) -> bool {
         let takes_turns = self.tables.sql.accounts_for_work() && !self.tables.storage.is_scratch;
         takes_turns && self.background_time >= TURN
+    }
+
+    /// Counts a command that a workflow wants to call. Returns false if that must wait for a later entry. The first one never
+    /// waits for a turn, so that each entry gains something.
+    pub(super) fn begin_call(&mut self) -> bool {
+        let calls = self.calls;
+        if self.tables.turns.logged.calls == Some(calls) || calls > 0 && self.is_turn_over() {
+            self.note_turn(|turn| turn.calls = Some(calls));
+            return false;
+        }
+        self.calls += 1;
+        true
+    }
+
+    fn note_turn(&self, change: impl FnOnce(&mut Turn)) {
+        let sql = &self.tables.sql;
+        if let Some(journal) = sql.journal.borrow_mut().as_mut().filter(|_| sql.accounts_for_work())
+        {
+            change(journal.writes.turn.get_or_insert_default());
+        }
     }
 
     pub(super) fn fire_timers(&mut self) -> Result<(), M::Stop> {
@@ -53,7 +75,9 @@ impl<M: RunMode> Step<'_, M> {
 
         let set_before = self.timers_set_before();
         let (mut fired, mut failures) = (0, 0);
-        while let Some(task) = self.take_next(set_before)? {
+        while self.tables.turns.logged.timers != Some(fired)
+            && let Some(task) = self.take_next(set_before)?
+        {
             let is_retry = task.has_failed();
             failures += self.fire(task)?;
             fired += 1;
@@ -70,6 +94,9 @@ impl<M: RunMode> Step<'_, M> {
 
         workflows::delete_ended(&self.tables.sql, self.time_ms)?;
         self.plans.wake_at_ms = work::next_due(&self.tables.sql)?;
+        if self.plans.wake_at_ms.is_some_and(|at_ms| at_ms <= self.time_ms) {
+            self.note_turn(|turn| turn.timers = Some(fired));
+        }
         Ok(())
     }
 

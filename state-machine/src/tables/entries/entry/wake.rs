@@ -34,8 +34,6 @@ pub(super) struct Budget {
     /// Whether it only wakes the tables, or an operator waits to hear what a workflow does.
     pub(super) is_for_replays: bool,
     spent_bytes: usize,
-    /// Whether a workflow has called a command.
-    has_called: bool,
 }
 
 impl Budget {
@@ -212,11 +210,6 @@ impl<M: RunMode> Step<'_, M> {
         Ok(())
     }
 
-    /// Whether an entry may begin a further command of a workflow. The first one always has time, so that each entry gains something.
-    fn may_call(&self) -> bool {
-        self.mode.may_fire_more(self.tables) && !(self.budget.has_called && self.is_turn_over())
-    }
-
     /// Tests and dry runs refuse each unmarked step, so that the author hears of it before a cancellation meets it.
     fn refuses(&self, workflow: &Workflow, wait: &NewWait) -> bool {
         let is_strict = self.tables.is_test || self.tables.storage.is_scratch;
@@ -280,7 +273,7 @@ impl<M: RunMode> Step<'_, M> {
                 wait.open_calls().take(if wait.first { 1 } else { usize::MAX }).peekable();
             let halt = calls.peek().is_none().then_some(Halt::Waits);
             for step in calls {
-                if !self.may_call() {
+                if !self.mode.may_fire_more(self.tables) {
                     return Ok(Some(Halt::Later));
                 }
                 match self.call(workflow, step.number, &step.name, &step.args)? {
@@ -327,9 +320,6 @@ impl<M: RunMode> Step<'_, M> {
             Next::Wait(ref wait)
                 if let Some(call) = wait.only_call().filter(|_| !workflow.must_cancel(wait)) =>
             {
-                if !self.may_call() {
-                    return Ok(Some(Halt::Later));
-                }
                 match self.call(workflow, number, &call.name, call.args())? {
                     Ok(outcome) => self.agent().add_call(workflow, (wait, call), &outcome)?,
                     Err(halt) => return Ok(Some(halt)),
@@ -370,8 +360,9 @@ impl<M: RunMode> Step<'_, M> {
     ) -> Result<Result<Outcome, Halt>, M::Stop> {
         if self.is_paused(name) {
             return Ok(Err(Halt::Paused(name.to_owned())));
+        } else if !self.begin_call() {
+            return Ok(Err(Halt::Later));
         }
-        self.budget.has_called = true;
         let (work, cause) =
             (format!("{}, step {number}", workflow.id), workflow.cause_of(number, &[], name, args));
         let run = Run {
