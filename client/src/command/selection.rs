@@ -95,6 +95,9 @@ struct Item {
     id: String,
     name: String,
     args: String,
+    /// Whether it is a workflow that only `--continued` selects. Its arguments are those of an earlier version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_older: bool,
 }
 
 type Work = BTreeMap<List, Vec<Item>>;
@@ -274,6 +277,15 @@ impl<'a> Selection<'a> {
                 work.entry(list).or_default().append(&mut found);
             }
         }
+
+        if self.with_continued {
+            let own = Self { names: Vec::new(), with_continued: false, ..*self };
+            let own: BTreeSet<_> =
+                own.all(List::Workflows).await?.into_iter().map(|item| item.id).collect();
+            for workflow in work.entry(List::Workflows).or_default() {
+                workflow.is_older = !own.contains(&workflow.id);
+            }
+        }
         Ok(work)
     }
 
@@ -403,12 +415,13 @@ fn summary(work: &Work) -> Option<String> {
     let mut groups = BTreeMap::<_, (usize, &Item)>::new();
     for (list, items) in work {
         for item in items {
-            groups.entry((list, &item.name)).or_insert((0, item)).0 += 1;
+            groups.entry((list, item.is_older, &item.name)).or_insert((0, item)).0 += 1;
         }
     }
 
-    let cells = groups.iter().map(|((list, name), (count, first))| {
-        row([list.word(), name, &count.to_string(), &cell(&first.args, SHOWN_CHARS)])
+    let cells = groups.iter().map(|((list, is_older, name), (count, first))| {
+        let kind = if *is_older { "older workflows" } else { list.word() };
+        row([kind, name, &count.to_string(), &cell(&first.args, SHOWN_CHARS)])
     });
     let rows: Vec<_> =
         [row(["KIND", "NAME", "COUNT", "SUCH AS"])].into_iter().chain(cells).collect();

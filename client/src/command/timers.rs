@@ -234,5 +234,8 @@ fn text(listing: &Listing) -> String {
             "\nFailed work runs again with the next version, or with `outrigger timers retry ID`",
         );
     }
+    if failed.iter().any(|work| work.workflow.is_some()) {
+        text.push_str("\nOnly `outrigger workflows retry ID` repeats a step whose refusal a workflow has not caught");
+    }
     text
 }

@@ -22,10 +22,10 @@ impl Node {
         }
     }
 
-    fn retry_workflow(&mut self, id: &str) {
+    fn operate(&mut self, id: &str, action: Action) -> String {
         let mut entry = Entry::with_event(&Event::default(), self.time_ms);
-        entry.command = Edit::Workflow { id: id.to_owned(), action: Action::Retry }.encode();
-        self.apply(&Script, &[entry]).unwrap();
+        entry.command = Edit::Workflow { id: id.to_owned(), action }.encode();
+        self.apply(&Script, &[entry]).unwrap().remove(0)
     }
 }
 
@@ -72,7 +72,7 @@ fn only_an_operator_repeats_a_step_that_a_constraint_has_refused() {
     node.wake_until_idle();
     assert_eq!((states(&node), node.values()), (vec!["failed".to_owned()], "[[1]]".to_owned()));
 
-    node.retry_workflow("a");
+    node.operate("a", Action::Retry);
     assert_eq!((states(&node), node.values()), (vec!["done".to_owned()], "[[1],[2]]".to_owned()));
     assert_eq!(node.failed_count(), 0);
 }
@@ -85,10 +85,13 @@ fn retry_of_a_parent_repeats_only_the_refused_step_of_its_grandchild_also_after_
     let waits = [child(&[child(&[insert(1), insert(2)]), insert(3)])];
     node.run(json!(["INSERT INTO t (v) VALUES (2)", start("a", &waits)]));
     assert_eq!(states(&node), ["failed", "refused", "refused"]);
+    for id in node.tables.sql.texts("SELECT id FROM outrigger_workflows WHERE id <> 'a'").unwrap() {
+        assert!(node.operate(&id, Action::Delete).contains("is kept"));
+    }
 
     node.time_ms += 30 * 86_400_000;
     node.run(json!(["DELETE FROM t WHERE v = 2"]));
-    node.retry_workflow("a");
+    node.operate("a", Action::Retry);
     assert_eq!(
         (states(&node), node.values()),
         (vec!["done".to_owned(); 3], "[[1],[2],[3]]".to_owned())

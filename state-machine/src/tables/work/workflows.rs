@@ -36,6 +36,7 @@ pub(crate) use self::agent::Agent;
 pub(crate) use self::journal::{Refused, Workflow};
 pub(crate) use self::length::long_workflows;
 pub(crate) use self::replay::{NewWait, Next, Unfit};
+pub(crate) use self::unhandled::keeper_of;
 use super::{json_at, newer, number_at};
 use crate::tables::schema::Declaration;
 use crate::tables::sql::Sql;

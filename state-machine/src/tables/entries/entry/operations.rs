@@ -27,6 +27,15 @@ impl<M: RunMode> Step<'_, M> {
                 "there is no workflow {id:?}; `outrigger workflows` lists them"
             )));
         };
+        if matches!(action, Action::Delete | Action::Retry)
+            && let Some(parent) = workflows::keeper_of(&self.tables.sql, id)?
+        {
+            return Ok(refused(format!(
+                "the workflow {id} has passed a refusal to its parent, and is kept until that has ended. \
+                 If the parent has failed, `outrigger workflows retry {parent}` repeats the refused step"
+            )));
+        }
+
         self.budget.is_for_replays = true;
         let keep_ms = workflows::keep_ms(&self.tables.declaration, &name);
         let (mut agent, mut is_unread) = (self.agent(), false);

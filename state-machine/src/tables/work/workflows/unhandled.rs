@@ -6,9 +6,16 @@
 //! A child passes such a refusal on, because its parent may catch it. The child is kept until its parent has ended, so that
 //! a retry of the parent repeats the child's step. To start the child anew would repeat its charges.
 
-use rusqlite::{Result, params};
+use rusqlite::{OptionalExtension, Result, params};
 
 use super::{Agent, Workflow};
+use crate::tables::sql::Sql;
+
+/// Returns the parent for whose retry this child is kept.
+pub(crate) fn keeper_of(sql: &Sql, id: &str) -> Result<Option<String>> {
+    let select = "SELECT parent FROM outrigger_workflows WHERE id = ? AND ended_ms IS NOT NULL AND delete_ms IS NULL AND parent IS NOT NULL";
+    sql.own(select)?.query_one([id], |row| row.get(0)).optional()
+}
 
 impl Agent<'_> {
     /// Notes that the mistakes of the last wait have ended the function. Returns whether a parent gets the refusal.
@@ -101,7 +108,7 @@ impl Agent<'_> {
         Ok(())
     }
 
-    /// An operator can have deleted such a child, and another workflow can have its id by now.
+    /// Returns the children that have passed a mistake to this workflow.
     fn refused_children(&self, id: &str) -> Result<Vec<String>> {
         if !self.sql.accounts_for_work() {
             return Ok(Vec::new());
