@@ -97,7 +97,6 @@ class Shop(Project):
         code = (REPOSITORY / "examples/shop/shop.py").read_text()
         self.write("app.py", code.replace("\nif __name__ ==", ADDITIONS))
         self.append("outrigger.toml", 'watch = "2s"\n')
-        self.replace("outrigger.toml", "strict = true", "strict = false")
         self.lock_library("1", library("1"))
         self.list_hosts(hosts)
         self.code, self.counted, self.longest_wait_s = 0, 0, 0.0

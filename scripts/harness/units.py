@@ -49,7 +49,7 @@ def go_forward_and_back(service: Service) -> None:
     service.add_one()
 
     service.change_step(1, 10)
-    said = service.command("upgrade")
+    said = service.command("upgrade --accept-differences")
     if "Nothing is compared" in said or service.add_one() != 11:
         fail(f"{service.unit} has not compared both versions, or has not switched:\n{said}")
 

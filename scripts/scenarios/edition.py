@@ -118,7 +118,7 @@ class Bills:
 
     def upgrade(self) -> None:
         for node in self.cluster.nodes:
-            if self.type_on(node, "upgrade").returncode:
+            if self.type_on(node, "upgrade", "--accept-differences").returncode:
                 fail(f"the upgrade has failed on {node.name}")
 
     def expect(self, route: str, status: int, **args: object) -> Any:

@@ -184,7 +184,8 @@ class Shop(Caller):
         (self.migrations / f"{number + 5}_rebuild.sql").write_text(REBUILD + triggers)
 
         def has_run() -> bool:
-            for thread in [self.run.thread(it.command, "upgrade") for it in self.cluster.nodes]:
+            words = ("upgrade", "--accept-differences")  # The rebuilt table has other random values.
+            for thread in [self.run.thread(it.command, *words) for it in self.cluster.nodes]:
                 thread.join()
             return bool(self.rows("SELECT count(*) FROM outrigger_migrations") == [[number + 5]])
 

@@ -314,7 +314,7 @@ class Orders(Caller):
         until("the order waits for its approval", lambda: self.rows(waits))
 
     def upgrade_at(self, node: Node) -> tuple[int, str]:
-        done = self.run.outrigger("--data", str(node.data), "upgrade")
+        done = self.run.outrigger("--data", str(node.data), "upgrade", "--accept-differences")
         return done.returncode, done.stdout + done.stderr
 
     def reorder_steps(self) -> None:

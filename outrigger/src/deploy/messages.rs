@@ -67,7 +67,7 @@ pub(super) enum Request {
     Restart { release: Option<String> },
     /// Returns when the node has caught up, and runs the program.
     Await,
-    /// Makes the dry run of a release. Returns its version.
+    /// Makes the dry run of a release. Returns [`Tried`](crate::upgrade::deployed::Tried).
     Try { release: String, strictness: Strictness },
     /// Offers a release. Returns whether the cluster runs it; unless it `waits`, other hosts may still lack it.
     Switch { release: String, version: Version, waits: bool },

@@ -92,10 +92,10 @@ pub(crate) struct Deploy {
     /// Switch although the dry run of the program objects; the log says who did it. Also forget what an earlier watch has found, and go on if the web server fails
     #[arg(long)]
     force: bool,
-    /// Let the dry run object to each answer, row, timer, effect, workflow or schedule that differs, as the setting strict does
-    #[arg(long)]
-    strict: bool,
-    /// Go on although these differ. Unlike --force, it keeps the other checks
+    /// For scripts of release 0.1.22. It asks for the default
+    #[arg(long = "strict", hide = true)]
+    _strict: bool,
+    /// Go on although answers, rows, timers, effects, workflows or schedules differ in the dry run of the program. Unlike --force, it keeps the other checks
     #[arg(long)]
     accept_differences: bool,
     /// Let this secret return to a value that a later deployment has replaced

@@ -41,9 +41,9 @@ pub(super) struct Settings {
     #[serde(default)]
     pub(super) names: Vec<String>,
     watch: Option<String>,
-    /// Whether the dry run objects to each difference.
-    #[serde(default)]
-    pub(super) strict: bool,
+    /// `init` of release 0.1.22 has written it. The dry run objects to each difference, whatever it says.
+    #[serde(default, rename = "strict")]
+    _strict: bool,
     pub(super) cluster: Option<String>,
     /// Further settings of each node.
     #[serde(default)]

@@ -14,7 +14,8 @@ use super::setup::UNWATCHED;
 use super::verdict::{Moments, Verdict};
 use super::{Deployment, say};
 use crate::os::waiting::pause;
-use crate::upgrade::deployed::Strictness;
+use crate::upgrade::OnDifference;
+use crate::upgrade::deployed::{Strictness, Tried};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const NUMBERS_LIMIT: Duration = Duration::from_secs(10);
@@ -129,8 +130,7 @@ impl Deployment<'_> {
     fn switch(&mut self, old: Option<&Deployed>) -> Result<()> {
         let strictness = Strictness {
             is_forced: self.given.force,
-            is_strict: (self.given.strict || self.project.settings.strict)
-                && !self.given.accept_differences,
+            on_difference: OnDifference::of_operator(self.given.accept_differences),
             limit: self.given.trial_time,
         };
         let release = self.project.release.name().clone();
@@ -148,7 +148,7 @@ impl Deployment<'_> {
         }
 
         let tried = host.ask(&Request::Try { release: release.clone(), strictness });
-        let switched = tried.and_then(|new: Version| {
+        let switched = tried.and_then(Tried::confirm).and_then(|new| {
             self.note_commit(Some(new));
             self.hold_web()?;
             self.offer(&(new, release))?;

@@ -7,6 +7,7 @@
 
 use std::cmp::Reverse;
 use std::fmt;
+use std::io::{self, IsTerminal};
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,7 @@ use protocol::machine::versions::Version;
 use raft::consensus::Index;
 use raft::snapshots::storage::SnapshotReader;
 use raft_client::NodeStatus;
+use serde::{Deserialize, Serialize};
 use state_machine::machine::Callers;
 use tokio::task::spawn_blocking;
 
@@ -54,13 +56,35 @@ pub(super) struct Terms {
     pub(super) is_forced: bool,
     /// An author who has saved a file has no clients that it could break.
     pub(super) is_of_author: bool,
-    /// Each difference ends the upgrade.
-    pub(super) is_strict: bool,
+    pub(super) on_difference: OnDifference,
+}
+
+/// What follows if the new version does other things than the running one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum OnDifference {
+    Stop,
+    /// The dry run objects, but the operator at the terminal may accept the differences.
+    Ask,
+    Accept,
+}
+
+impl OnDifference {
+    /// For a command that has or lacks `--accept-differences`.
+    pub(crate) fn of_operator(accepts: bool) -> Self {
+        if accepts {
+            Self::Accept
+        } else if io::stdin().is_terminal() && io::stderr().is_terminal() {
+            Self::Ask
+        } else {
+            Self::Stop
+        }
+    }
 }
 
 impl Terms {
     pub(super) fn admit(self, has_difference: bool) -> Result<(), Objection> {
-        if self.is_strict && has_difference { Err(Objection::Differs) } else { Ok(()) }
+        let objects = has_difference && self.on_difference != OnDifference::Accept;
+        if objects { Err(Objection::Differs) } else { Ok(()) }
     }
 }
 
@@ -70,7 +94,7 @@ impl Default for Terms {
             limit: Duration::from_mins(1),
             is_forced: false,
             is_of_author: false,
-            is_strict: false,
+            on_difference: OnDifference::Stop,
         }
     }
 }

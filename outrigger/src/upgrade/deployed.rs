@@ -7,17 +7,18 @@ use protocol::machine::versions::Version;
 use serde::{Deserialize, Serialize};
 
 use super::admission;
-use super::comparison::Terms;
+pub(crate) use super::admission::Tried;
+use super::comparison::{OnDifference, Terms};
 use super::nodes::Change;
 use super::switch::{self, Outcome};
 use crate::supervisor::cluster_readiness;
 use crate::supervisor::control::Description;
 
-/// What the flags and the settings of `deploy` say about its dry run.
+/// What the flags of `deploy` say about its dry run.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Strictness {
     pub(crate) is_forced: bool,
-    pub(crate) is_strict: bool,
+    pub(crate) on_difference: OnDifference,
     pub(crate) limit: Option<Duration>,
 }
 
@@ -28,22 +29,19 @@ async fn read(node: &Description) -> Result<Change> {
     )
 }
 
-/// Makes the dry run of the files, and returns their version.
+/// Makes the dry run of the files.
 pub(crate) async fn try_files(
     node: &Description,
-    Strictness { is_forced, is_strict, limit }: Strictness,
-) -> Result<Version> {
+    Strictness { is_forced, on_difference, limit }: Strictness,
+) -> Result<Tried> {
     let change = read(node).await?;
     let terms = Terms {
         limit: limit.unwrap_or(Terms::default().limit),
         is_forced,
         is_of_author: false,
-        is_strict,
+        on_difference,
     };
-    if change.old != change.new {
-        admission::raise_or_pass(node, &change, terms).await?;
-    }
-    Ok(change.new)
+    admission::raise_or_pass(node, &change, terms).await
 }
 
 /// Offers the files, which were `tried`. Returns whether the cluster runs them. Unless it `waits`, it returns as soon as

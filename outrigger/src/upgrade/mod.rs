@@ -48,6 +48,7 @@ use anyhow::{Result, bail, ensure};
 use clap::Args;
 use protocol::machine::versions::Version;
 
+pub(crate) use self::comparison::OnDifference;
 use self::comparison::Terms;
 use self::nodes::Change;
 pub(crate) use self::snapshot::{client_at, take_snapshot};
@@ -84,10 +85,11 @@ pub(crate) struct Upgrade {
     /// each node, and load the state
     #[arg(long, conflicts_with_all = ["dry_run", "check", "program"])]
     force: bool,
-    /// Also object to each answer, row, timer, effect, workflow or schedule that differs
-    #[arg(long, conflicts_with_all = ["recompute", "program"])]
+    /// For scripts of release 0.1.22, which also expect it to stop a cluster of `outrigger dev`
+    #[arg(long, hide = true, conflicts_with_all = ["recompute", "program"])]
     strict: bool,
-    /// With --strict: go on although these differ. Unlike --force, it keeps the other checks
+    /// Go on although answers, rows, timers, effects, workflows or schedules differ in the dry run. Unlike
+    /// --force, it keeps the other checks
     #[arg(long, conflicts_with_all = ["recompute", "program"])]
     accept_differences: bool,
     /// How long the dry run compares commands [default: 1m]
@@ -113,7 +115,8 @@ pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
     let mut found = upgrade.cluster.find()?;
     runtime()?.block_on(async {
         if upgrade.check {
-            return probe::run(&found.description, upgrade.terms()).await.map(|()| ExitCode::SUCCESS);
+            let terms = upgrade.terms(&found.description);
+            return probe::run(&found.description, terms).await.map(|()| ExitCode::SUCCESS);
         }
         // Otherwise they would count as broken, and their state would not be saved.
         cluster_readiness::wait_for_starting(&found.description).await;
@@ -156,8 +159,9 @@ pub(crate) async fn upgrade_saved(cluster: &Description) -> Result<()> {
         bail!("the cluster has no version of the program yet. `outrigger status --all` says why");
     };
     if change.needs_switch() {
-        let tried =
-            dry_run::show(cluster, &change, Terms { is_of_author: true, ..Terms::default() }).await;
+        let terms =
+            Terms { is_of_author: true, on_difference: OnDifference::Accept, ..Terms::default() };
+        let tried = dry_run::show(cluster, &change, terms).await;
         tried.map_err(|objection| objection.into_error(change.old))?;
         return switch::run(cluster, &change, false, "restore the files").await.map(drop);
     }
@@ -195,13 +199,14 @@ impl Upgrade {
     }
 
     async fn switch(&self, found: &mut RunningSupervisor, change: &Change) -> Result<()> {
+        let terms = self.terms(&found.description);
         if self.recompute {
             if change.old != change.new {
-                admission::check_migrations(&found.description, change, self.terms()).await?;
+                admission::check_migrations(&found.description, change, terms).await?;
             }
             comparison::show_recomputed(change).await?;
-        } else if change.old != change.new {
-            admission::raise_or_pass(&found.description, change, self.terms()).await?;
+        } else {
+            admission::raise_or_pass(&found.description, change, terms).await?.confirm()?;
         }
         if change.old != change.new {
             commits::tell(&found.description, change, !self.dry_run).await;
@@ -252,12 +257,20 @@ impl Upgrade {
         switch::run(&found.description, &change, self.recompute, &way_back).await.map(drop)
     }
 
-    fn terms(&self) -> Terms {
+    fn terms(&self, cluster: &Description) -> Terms {
+        // The author of a program changes its behaviour all day, so a cluster of `dev` only shows the differences.
+        let accepts = self.accept_differences || cluster.is_whole_cluster && !self.strict;
+        let mut on_difference = OnDifference::of_operator(accepts);
+        // No switch would follow the answer.
+        if on_difference == OnDifference::Ask && (self.dry_run || self.check) {
+            on_difference = OnDifference::Stop;
+        }
+
         Terms {
             limit: self.trial_time.unwrap_or(Terms::default().limit),
             is_forced: self.force,
             is_of_author: false,
-            is_strict: self.strict && !self.accept_differences,
+            on_difference,
         }
     }
 

@@ -10,7 +10,7 @@ use state_machine::{bytes_of_tables, step_to_edition};
 use tokio::process::Command;
 
 use super::NOTHING_CHANGED;
-use super::comparison::Terms;
+use super::comparison::{OnDifference, Terms};
 use super::nodes::{self, ANSWER_LIMIT, Change, Node, within};
 use super::objection::Objection;
 use crate::os::output::print;
@@ -91,7 +91,8 @@ pub(super) async fn dry_run_by(
     let mut command = Command::new(executable);
     command.arg0("outrigger").args(["upgrade", "--dry-run", "--data"]).arg(&cluster.directory);
     command.arg(format!("--trial-time={}ms", terms.limit.as_millis()));
-    command.args(terms.is_strict.then_some("--strict"));
+    // Without this flag, that release only shows differences.
+    command.args((terms.on_difference != OnDifference::Accept).then_some("--strict"));
 
     let ended = command.kill_on_drop(true).output().await.map_err(|error| {
         Objection::OfEarlierRelease(format!(
@@ -103,7 +104,11 @@ pub(super) async fn dry_run_by(
         return Ok(());
     }
     let objection = String::from_utf8_lossy(&ended.stderr);
-    Err(Objection::OfEarlierRelease(objection.trim_start_matches("error: ").trim_end().to_owned()))
+    let objection = objection.trim_start_matches("error: ").trim_end();
+    if objection.starts_with(&Objection::Differs.to_string()) {
+        return Err(Objection::Differs);
+    }
+    Err(Objection::OfEarlierRelease(objection.to_owned()))
 }
 
 /// Whether a node runs a release before 0.2.0.

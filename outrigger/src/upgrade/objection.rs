@@ -33,7 +33,7 @@ pub(super) enum Objection {
     /// Each line has something that works today, and would no longer.
     #[error("the new version breaks what works today:\n{0}")]
     Breaks(String),
-    /// Only if it is strict.
+    /// Unless the operator has accepted the differences. Release 0.1.22 has the same text.
     #[error("the new version does other things than the running one")]
     Differs,
     /// With their names.
@@ -101,9 +101,11 @@ impl Objection {
             Self::OutOfTime { .. } => Some(format!(
                 "{self}. On this node, run `outrigger upgrade --trial-time 10m`, or `outrigger upgrade --force`"
             )),
+            Self::Differs => Some(format!(
+                "{self}. On this node, `outrigger upgrade --dry-run` shows the differences, and `outrigger upgrade --accept-differences` accepts them"
+            )),
             Self::Workflows(_)
             | Self::Breaks(_)
-            | Self::Differs
             | Self::OtherKey(_)
             | Self::OfEarlierRelease(_)
             | Self::Lacks(_) => Some(self.to_string()),

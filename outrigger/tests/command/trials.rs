@@ -1,12 +1,13 @@
 //! What the trial of an upgrade leaves out, `upgrade --force`, and work that a version cannot run.
 
 use std::fs;
+use std::process::Command;
 
 use protocol::level::KNOWN;
 
 use super::levels::wait_for_level;
 use crate::harness::cluster::Cluster;
-use crate::harness::command::{is_installed, run, succeed};
+use crate::harness::command::{fail, is_installed, run, succeed};
 use crate::harness::settings::SMALL;
 use crate::harness::wait::wait_until;
 
@@ -170,11 +171,8 @@ fn check_says_that_it_has_run_no_query_and_no_outcome() {
     assert_has(&told, &["No query was checked", "their outcomes, were not checked"]);
 }
 
-#[tokio::test]
-async fn probe_passes_after_an_operator_has_forced_its_version() {
-    if !is_installed("python3") {
-        return;
-    }
+/// Starts three nodes, each with its own files, and calls `look`.
+async fn three_machines() -> Cluster {
     let mut cluster = Cluster::with(&[SMALL]).that_may_crash();
     for node in 1..=3 {
         let file = cluster.path(&format!("app{node}/shop.py"));
@@ -188,6 +186,71 @@ async fn probe_passes_after_an_operator_has_forced_its_version() {
     }
     wait_for_level(&cluster, 3);
     cluster.succeed(3, &["submit", "look"]);
+    cluster
+}
+
+/// Runs `upgrade` on a terminal, at which the operator types this answer.
+fn upgrade_on_terminal(directory: &str, answer: &str) -> (bool, String) {
+    let script = "import os, subprocess, sys; keys, terminal = os.openpty(); os.write(keys, sys.argv[1].encode() + b'\\n'); \
+                  sys.exit(subprocess.run(sys.argv[2:], stdin=terminal, stderr=terminal).returncode)";
+    let mut python = Command::new("python3");
+    python.args([
+        "-c",
+        script,
+        answer,
+        env!("CARGO_BIN_EXE_outrigger"),
+        "upgrade",
+        "--data",
+        directory,
+    ]);
+    let ended = python.output().unwrap();
+    (ended.status.success(), String::from_utf8(ended.stdout).unwrap())
+}
+
+#[tokio::test]
+async fn difference_stops_an_upgrade_until_the_operator_accepts_it() {
+    if !is_installed("python3") {
+        return;
+    }
+    let mut cluster = three_machines().await;
+    let changed = PROGRAM.replace("# CHANGE", "IN_TRIAL = '1'");
+    for node in 1..=3 {
+        fs::write(cluster.path(&format!("app{node}/shop.py")), &changed).unwrap();
+    }
+    let [first, second, third] = [1, 2, 3].map(|node| cluster.directory(node));
+
+    for flags in [&[][..], &["--dry-run"], &["--strict"]] {
+        fail(&[&["upgrade", "--data", &first], flags].concat(), "add --accept-differences");
+    }
+    for (answer, accepts) in [("", false), ("y", true)] {
+        let (has_passed, told) = upgrade_on_terminal(&first, answer);
+        assert_eq!(
+            (has_passed, told.contains("1 of 3 nodes has it")),
+            (accepts, accepts),
+            "{told}"
+        );
+    }
+
+    let check = ["upgrade", "--check", "--data", &second];
+    cluster.node(2).shut_down();
+    cluster.node(2).launch(&[]);
+    wait_until("the check fails", || run(&check).1.contains("--accept-differences"));
+    cluster.node(2).shut_down();
+    cluster.node(2).launch(&[]);
+    wait_until("the check passes", || run(&[&check[..], &["--accept-differences"]].concat()).0);
+
+    succeed(&["upgrade", "--accept-differences", "--data", &third]);
+    wait_until("the cluster switches", || {
+        run(&["upgrade", "--dry-run", "--data", &third]).1.contains("have the cluster's version")
+    });
+}
+
+#[tokio::test]
+async fn probe_passes_after_an_operator_has_forced_its_version() {
+    if !is_installed("python3") {
+        return;
+    }
+    let mut cluster = three_machines().await;
     let changed = PROGRAM.replace("# CHANGE", r#"IN_TRIAL = '"a bug"'"#);
     cluster.node(3).shut_down();
     fs::write(cluster.path("app3/shop.py"), changed).unwrap();

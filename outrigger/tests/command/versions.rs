@@ -421,7 +421,9 @@ fn slow_last_of_several_machines_switches() {
     for (node, expected) in results {
         assert_eq!(cluster.client(&["submit", "sell"]), format!("{node}\n"), "the old rule");
         fs::write(cluster.path(&format!("program{node}/settings")), "seats=0").unwrap();
-        let told = succeed(&["upgrade", "--data", &cluster.directory(node)]);
+        let directory = cluster.directory(node);
+        fail(&["upgrade", "--data", &directory], "add --accept-differences");
+        let told = succeed(&["upgrade", "--accept-differences", "--data", &directory]);
         assert!(told.contains(expected), "{told}");
     }
     assert_eq!(cluster.client(&["submit", "sell"]), "3\n", "the new rule sells no more");
@@ -447,7 +449,8 @@ fn slow_machines_with_different_executables_run_the_old_one_until_the_last_has_t
         });
         assert_eq!(cluster.client(&["query"]), sold);
         build_bank(&cluster.path(&format!("program{node}/bank")), 0, "");
-        let told = succeed(&["upgrade", "--data", &cluster.directory(node)]);
+        let told =
+            succeed(&["upgrade", "--accept-differences", "--data", &cluster.directory(node)]);
         assert!(told.contains(expected), "{told}");
     }
     assert_eq!(cluster.client(&["query"]), "9 of 0\n");

@@ -168,7 +168,7 @@ pub(super) fn try_release(
     unfinished: &Mutex<Unfinished>,
     release: &str,
     strictness: deployed::Strictness,
-) -> Result<Version> {
+) -> Result<deployed::Tried> {
     let (node, earlier) = (
         find()?,
         fs::read_link(CURRENT).map_err(|error| anyhow!("cannot read {CURRENT}: {error}"))?,
