@@ -16,16 +16,15 @@ import (
 	"counter/outrigger"
 )
 
-// clientOf starts a node whose answers come from a function. An answer can have an index.
+// clientOf starts a node whose answers come from a function, each with its index.
 func clientOf(t *testing.T, answerTo func(r *http.Request, body string) (answer, uint64)) *outrigger.Client {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		next, index := answerTo(r, string(body))
 		if next == drop {
 			panic(http.ErrAbortHandler)
-		} else if index > 0 {
-			w.Header().Set("Outrigger-Index", fmt.Sprint(index))
 		}
+		w.Header().Set("Outrigger-Index", fmt.Sprint(index))
 		w.WriteHeader(next.status)
 		io.WriteString(w, next.body)
 	}))
@@ -107,10 +106,6 @@ func TestQueryAfterAnIndexReturnsTheNextIndex(t *testing.T) {
 	})
 	if result, index, err := client.QueryAfter(context.Background(), []byte("q"), 7); string(result) != "7" || index != 1<<51 {
 		t.Error(result, index, err)
-	}
-	_, _, err := client.QueryAfter(context.Background(), nil, 7)
-	if err != outrigger.Refused("the answer has no header Outrigger-Index: check the proxy") {
-		t.Error(err)
 	}
 }
 

@@ -237,6 +237,9 @@ var (
 	drop   = answer{}
 )
 
+// The only body that comes without an index.
+const proxyPage = "<html>"
+
 func problem(status int, outcome string) answer {
 	return answer{status, fmt.Sprintf(`{"outcome":%q,"detail":"why"}`, outcome)}
 }
@@ -261,6 +264,9 @@ func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	w.Header().Set("Location", "/v1/elsewhere")
+	if next.body != proxyPage {
+		w.Header().Set("Outrigger-Index", "1")
+	}
 	w.WriteHeader(next.status)
 	io.WriteString(w, next.body)
 }
@@ -374,6 +380,27 @@ func TestErrorPageOfAProxyIsNoRefusalOfACommand(t *testing.T) {
 	}
 }
 
+func TestPageOfAProxyIsNoResult(t *testing.T) {
+	for _, page := range []answer{{200, proxyPage}, {201, proxyPage}, {204, proxyPage}} {
+		_, address := serve(t, opened, page, answer{200, "1"}, page, answer{200, "2"}, page, answer{401, ""})
+		client := &outrigger.Client{Nodes: []string{address}}
+		expect(t, client.Submit, "a", "1")
+		expect(t, client.Query, "?", "2")
+		expectError[outrigger.Unknown](t, client, "b", "status 401")
+	}
+}
+
+func TestFailedHandshakeSaysWhatToDo(t *testing.T) {
+	_, address := serve(t, opened)
+	client := &outrigger.Client{Nodes: []string{"https://" + address}}
+	for client.Timeout = 50 * time.Millisecond; client.Timeout < time.Minute; client.Timeout *= 2 {
+		if _, err := client.Query(nil); strings.Contains(err.Error(), "write http://"+address) {
+			return
+		}
+	}
+	t.Error("no error had the advice")
+}
+
 func TestProxyMayHaveSentTheCommandToAnotherNodeBefore(t *testing.T) {
 	_, address := serve(t, opened, problem(503, "unknown"), answer{401, ""})
 	expectError[outrigger.Unknown](t, &outrigger.Client{Nodes: []string{"http://" + address}}, "x", "status 401")
@@ -414,6 +441,8 @@ func TestLargeCommandIsRefusedBeforeItsBodyIsRead(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength > 0 {
 			w.WriteHeader(413)
+		} else {
+			w.WriteHeader(opened.status)
 		}
 		io.WriteString(w, opened.body)
 	}))
@@ -425,6 +454,7 @@ func TestLargeCommandIsRefusedBeforeItsBodyIsRead(t *testing.T) {
 
 func TestEndpointCanBeAURL(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Outrigger-Index", "1")
 		io.WriteString(w, r.URL.Path+" "+r.Header.Get("Authorization"))
 	}))
 	defer server.Close()

@@ -1207,9 +1207,10 @@ function fromTable([state, ...rows]) {
 // ---- The client ----
 
 const ERRORS = { refused: Refused, committed: Committed, applied: Committed, unknown: Unknown };
-const TRY_AGAIN = [202, 408, 421, 429]; // And all statuses from 500.
+const TRY_AGAIN = [202, 408, 421, 429]; // And all statuses from 500. Nodes of 0.1.22 send 202 for 504.
 // Other statuses of a proxy, such as 302 and 404, can be its error page for a node that failed.
 const NOT_FORWARDED = [401, 407, 413, 429];
+const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/; // As `URL` writes them.
 const MAX_BODY_BYTES = 1 << 20;
 const LARGE_BODY_BYTES = 64 << 10;
 const MANY_CLIENTS = 100;
@@ -1232,7 +1233,7 @@ const [AGENTS, WAITING_AGENTS] = [agents(256), agents(128)];
  *
  * `nodes` is an array, or one string with commas. A node is `host:port` or a URL. Always name a
  * proxy by its URL, such as `https://user:password@proxy/path`. Nodes on other machines need HTTPS
- * and a `token`.
+ * and a `token`. With a token, `host:port` means HTTPS unless the host is `localhost` or a loopback address.
  *
  * A command is a string, bytes, or a value to send as JSON. The result of bytes is a Buffer; all
  * other results are strings.
@@ -1304,7 +1305,6 @@ class Client {
     const reply = await this.#send('query', body, performance.now() + this.timeoutMs, { afterIndex, maxStaleMs, signal });
     const result = resultOf(reply.isFinal ? reply : { ...reply, outcome: 'unknown' }, body);
     if (afterIndex === undefined) return result;
-    if (Number.isNaN(reply.index)) throw new Refused('the answer has no header Outrigger-Index: check the proxy');
     return { result, index: reply.index };
   }
 
@@ -1365,7 +1365,7 @@ class Client {
 
   /** Sends the same request to one node after another until the answer is final. */
   async #send(route, body, deadline, { session, afterIndex, maxStaleMs, signal } = {}) {
-    const urls = parseEndpoints(this.nodes);
+    const urls = parseEndpoints(this.nodes, 'Authorization' in this.#headers);
     if (urls.length === 0) throw new Refused('no endpoints: name at least one node, as host:port');
     const limitMs = Math.ceil(this.timeoutMs / 4); // So that a silent node does not use it all.
     let known; // The outcome of the attempts so far, unless all were refused.
@@ -1428,11 +1428,14 @@ class Session {
   }
 }
 
-function parseEndpoints(nodes) {
+/** A secret goes over a network in plain text only if the address says `http://`. */
+function parseEndpoints(nodes, hasToken = false) {
   return nodes.map((node) => String(node).trim()).filter(Boolean).map((text) => {
     try {
       const mayBeProxy = text.includes('://');
-      const url = Object.assign(new URL(mayBeProxy ? text : `http://${text}`), { mayBeProxy });
+      const plain = new URL(mayBeProxy ? text : `http://${text}`);
+      const needsTls = !mayBeProxy && (hasToken || plain.username) && !LOOPBACK.test(plain.hostname);
+      const url = Object.assign(needsTls ? new URL(`https://${text}`) : plain, { mayBeProxy });
       if (AGENTS[url.protocol] && !url.search && !url.hash && !url.pathname.includes('@')) return url;
     } catch {
       // This error would show the password.
@@ -1490,7 +1493,10 @@ function post(url, route, body, { headers, limitMs, afterIndex, maxStaleMs, sign
   return new Promise((resolve) => {
     let outcome = 'refused';
     function fail({ message, code }) {
-      resolve({ outcome, detail: `no valid answer from ${url.origin}: ${message || code}` });
+      const isHandshake = url.protocol === 'https:' && outcome === 'refused' && ['EPROTO', 'ECONNRESET'].includes(code);
+      const advice = '. The TLS handshake has failed: give the node a certificate with --http-certificate. ' +
+        `In a network that you trust, write http://${url.host}, which sends a token as plain text`;
+      resolve({ outcome, detail: `no valid answer from ${url.origin}: ${message.trim() || code}${isHandshake ? advice : ''}` });
       request.destroy();
     }
     abort = () => fail({ message: 'aborted' });
@@ -1507,7 +1513,7 @@ function post(url, route, body, { headers, limitMs, afterIndex, maxStaleMs, sign
       const chunks = [];
       response.on('error', fail).on('data', (chunk) => chunks.push(chunk)).on('end', () => {
         const index = Number(response.headers['outrigger-index']);
-        resolve({ ...replyOf(url, route, response.statusCode, Buffer.concat(chunks)), index });
+        resolve({ ...replyOf(url, route, response.statusCode, Buffer.concat(chunks), !Number.isNaN(index)), index });
         if (!request.writableEnded) request.destroy();
       });
     });
@@ -1522,25 +1528,28 @@ function post(url, route, body, { headers, limitMs, afterIndex, maxStaleMs, sign
 }
 
 /** Only the reply of a node has `status`. `isRejected`: by a proxy; another endpoint may work. */
-function replyOf(url, route, status, result) {
+function replyOf(url, route, status, result, hasIndex) {
   const isFinal = status < 500 && !TRY_AGAIN.includes(status);
-  if (status === 200 || status === 201) return { status, isFinal, outcome: 'applied', result };
-  if (status === 204) {
+  // A proxy's own page can have any status. A new session has no index, and the caller knows it by its body.
+  const isResult = route === 'sessions' ? status === 201 : status === 200 && hasIndex;
+  if (isResult) return { status, isFinal, outcome: 'applied', result };
+  if (status === 204 && hasIndex) { // From a node of 0.1.22.
     return { status, isFinal, outcome: 'committed', detail: 'the result is no longer kept' };
   }
   const { outcome, detail, index } = parseObject(result);
   if (status === 424 && index) return { status, isFinal, outcome: 'committed', detail };
-  if (Object.hasOwn(ERRORS, outcome)) {
+  if (status !== 200 && Object.hasOwn(ERRORS, outcome)) { // A result can look like a problem.
     // With these, `unknown` only means an earlier attempt. But a proxy can have made one.
     const isRefused = [408, 421, 503].includes(status) && !url.mayBeProxy;
     return { status, isFinal, outcome: isRefused ? 'refused' : outcome, detail };
   }
-  const isRefused = route === 'submit' ? NOT_FORWARDED.includes(status) : isFinal;
+  const isRefused = route === 'submit' ? NOT_FORWARDED.includes(status) : isFinal && status >= 300;
+  const doubt = status === 200 ? ', or a proxy has removed the header Outrigger-Index' : '';
   return {
     isFinal: status === 413,
     isRejected: isFinal && isRefused,
     outcome: isRefused ? 'refused' : 'unknown',
-    detail: `${url.host}: status ${status} ${http.STATUS_CODES[status] ?? ''}, not from Outrigger`,
+    detail: `${url.host}: status ${status} ${http.STATUS_CODES[status] ?? ''}, not from Outrigger${doubt}`,
   };
 }
 

@@ -336,7 +336,7 @@ async function clientOf(t, answers, timeoutMs = 3_600_000) {
     const route = request.url.split('?')[0].slice(4);
     requests.push([route, request.headers['outrigger-sequence'], body].join(' '));
     const answer = answers.length > 1 ? answers.shift() : answers[0];
-    const [status, text, headers] = typeof answer === 'function' ? await answer(request, body) : answer;
+    const [status, text, headers = { 'Outrigger-Index': 1 }] = typeof answer === 'function' ? await answer(request, body) : answer;
     if (status === 0) return request.socket.destroy();
     response.writeHead(status, headers).end(text);
   });
@@ -426,10 +426,9 @@ test('when a session expires, only commands that were not applied move to one ne
 });
 
 test('query after an index returns the next index', async (t) => {
-  const { client } = await clientOf(t, [(request) => at(2 ** 51, afterIndexOf(request)), at(1, 'a'), [200, 'b']]);
+  const { client } = await clientOf(t, [(request) => at(2 ** 51, afterIndexOf(request)), at(1, 'a')]);
   assert.deepEqual(await client.query('q', { afterIndex: 7 }), { result: '7', index: 2 ** 51 });
   assert.equal(await client.query('q'), 'a');
-  await assert.rejects(client.query('q', { afterIndex: 0 }), /no header Outrigger-Index/);
   await assert.rejects(client.query('q', { afterIndex: -1 }), TypeError);
 });
 
@@ -470,7 +469,8 @@ test('outcome decides the error', async (t) => {
     [problem(422, 'refused'), Refused, 'it is refused'],
     [problem(503, 'unknown'), Refused, 'it is unknown'], // No earlier attempt was applied.
     [problem(202, 'committed'), Committed, 'it is committed'],
-    [[204, '', { 'Outrigger-Result': 'not-kept' }], Committed, 'the result is no longer kept'],
+    [problem(409, 'committed'), Committed, 'it is committed'],
+    [[204, ''], Committed, 'the result is no longer kept'],
     [problem(410, 'unknown'), Unknown, 'it is unknown'],
     [problem(504, 'unknown'), Unknown, 'it is unknown'],
     [[424, '{"outcome":"unknown","detail":"stuck","index":7}'], Committed, 'stuck'],
@@ -507,6 +507,26 @@ test('error page of a proxy is no refusal of a command', async (t) => {
     assert.equal(await client.submit('a'), '1');
     await assert.rejects(client.submit('b'), Unknown);
   }
+});
+
+test('page of a proxy is no result', async (t) => {
+  for (const page of [[200, '<html>', {}], [200, '{"outcome": "refused"}', {}], [204, '', {}]]) {
+    const { client } = await clientOf(t, [SESSION, page, [200, '1'], page, [200, '2'], page, [401]]);
+    assert.deepEqual([await client.submit('a'), await client.query()], ['1', '2']);
+    await assert.rejects(client.submit('b'), Unknown);
+  }
+});
+
+test('token reaches another machine in plain text only if the address says so', async (t) => {
+  const { server, requests } = await clientOf(t, [[200, '1']]);
+  t.mock.method(require('node:dns'), 'lookup', (_name, { all }, done) =>
+    (all ? done(null, [{ address: '127.0.0.1', family: 4 }]) : done(null, '127.0.0.1', 4)));
+  const ask = (host) => new Client(`${host}:${server.address().port}`, 3_600_000, { token: 't' }).query();
+  let now = 0;
+  t.mock.method(performance, 'now', () => (now += 3_600_000)); // One attempt is enough.
+  await assert.rejects(ask('node.test'), /handshake has failed.* write http:/s);
+  assert.deepEqual(requests, []);
+  assert.deepEqual([await ask('http://node.test'), await ask('localhost')], ['1', '1']);
 });
 
 test('503 is a refusal unless a proxy may have sent the command before', async (t) => {

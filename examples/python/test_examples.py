@@ -786,6 +786,7 @@ class Node(http.server.BaseHTTPRequestHandler):
             return
         self.send_response(answer[0])
         self.send_header("Content-Length", str(len(answer[1].encode())))
+        self.send_header("Outrigger-Index", "7")
         self.end_headers()
         self.server.connection = self.connection
         self.wfile.write(answer[1].encode())
@@ -890,6 +891,7 @@ class Client(unittest.TestCase):
             (outrigger.Refused, [DROPPED, problem(422, "refused")]),
             (outrigger.Committed, [(424, '{"outcome": "unknown", "detail": "", "index": 7}')]),
             (outrigger.Committed, [problem(202, "committed"), DROPPED]),
+            (outrigger.Committed, [problem(504, "committed"), DROPPED]),
         ]:
             with self.subTest(answers):
                 client = self.client(SESSION, *answers)
@@ -927,7 +929,7 @@ class Client(unittest.TestCase):
                          [("child", "1", "b"), ("000000000000000d", "1", "a")])
 
     def test_copy_has_its_own_session(self) -> None:
-        client = self.client(SESSION)
+        client = self.client(*[SESSION, (200, "1")] * 3)
         client.submit("a")
         for other in [shallow_copy(client), pickle.loads(pickle.dumps(client))]:
             self.closed_later(other).submit("b")
@@ -939,6 +941,13 @@ class Client(unittest.TestCase):
                 self.client(SESSION, (status, "<html>")).submit("a")
             self.assertEqual(len(self.server.requests), 2)
         self.assertRaises(outrigger.Refused, self.client((200, "<html>")).submit, "a")
+
+    def test_page_of_a_proxy_is_no_result(self) -> None:
+        for status in b"200 OK", b"204 No Content":
+            page = b"HTTP/1.1 %b\r\nContent-Length: 0\r\n\r\n" % status
+            self.assertRaisesRegex(outrigger.Unknown, "not from Outrigger", self.client(SESSION, page).submit, "a")
+            self.assertRaises(outrigger.Unknown, self.client(page).query)
+            self.assertRaises(outrigger.Unavailable, self.client(page).submit, "a")
 
     def test_error_page_of_a_proxy_is_no_refusal_of_a_command(self) -> None:
         for page in [(302, ""), (404, ""), (410, "")]:
@@ -995,7 +1004,7 @@ class Client(unittest.TestCase):
         self.assertRaises(outrigger.Refused, client.submit, "b")
 
     def test_many_clients_cause_one_warning(self) -> None:
-        client = self.client(SESSION)
+        client = self.client(*[SESSION, (200, "1")] * 100)
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always")
             for _ in range(100):

@@ -19,21 +19,32 @@ import ssl
 import subprocess
 import threading
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from decimal import Decimal
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, NamedTuple, TypeVar
 
 import pytest
+from outrigger._client.connection import address_of
 from support.cluster import ROOT, dev, harness, shop
 
-from outrigger import AppClient, AsyncAppClient, Reader, Refused, Transaction, Unavailable, Unknown
+from outrigger import (
+    AppClient,
+    AsyncAppClient,
+    Committed,
+    Reader,
+    Refused,
+    Transaction,
+    Unavailable,
+    Unknown,
+)
 
 T = TypeVar("T")
 TIMEOUT_S = 900  # No attempt reaches its third of this, even on a machine that stalls.
 INPUTS = int(os.environ.get("JUDGE_INPUTS") or 0)
 CLOSE = b"Connection: close\r\n"
+INDEX = b"Outrigger-Index: 7\r\n"
 
 
 def write(tx: Transaction, text: str = "") -> str:
@@ -79,6 +90,12 @@ class Node(http.server.ThreadingHTTPServer):
                 with contextlib.suppress(OSError):
                     super().handle()
 
+            def parse_request(self) -> bool:
+                if self.raw_requestline.startswith(b"\x16"):  # As a node without a certificate answers TLS.
+                    self.wfile.write(reply(400))
+                    return False
+                return super().parse_request()
+
             def do_POST(self) -> None:
                 numbers = [self.headers[f"Outrigger-{it}"] for it in ("Session", "Sequence", "Acked-Below")]
                 request = Request(self.path.partition("?")[0], numbers[0], numbers[1], numbers[2],
@@ -101,7 +118,7 @@ class Node(http.server.ThreadingHTTPServer):
             return reply(201, json.dumps({"session": f"s{self.count('sessions')}"}))
         if "/query/" in request.route:
             return b'HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\nid: 1\ndata: "watched"\n\n'
-        return reply(200, json.dumps(json.loads(request.body.partition(b" ")[2]).get("text", "")))
+        return reply(200, json.dumps(json.loads(request.body.partition(b" ")[2]).get("text", "")), INDEX)
 
     def count(self, route: str) -> int:
         return sum(it.route.endswith(route) for it in self.requests)
@@ -167,13 +184,13 @@ async def cancel(tasks: list[asyncio.Task[str]]) -> None:
 
 ANSWERS = [
     *(problem(status, outcome) for status in (202, 408, 409, 410, 421, 503, 504, 507) for outcome in ("refused", "unknown")),
-    problem(202, "committed"), problem(401, "refused"), problem(413, "refused"), problem(424, "unknown"),
+    *(problem(status, "committed") for status in (202, 409, 504)), problem(401, "refused"), problem(413, "refused"), problem(424, "unknown"),
     *(problem(422, "refused", it, "refused-by-machine") for it in ('{"error": "NotFound", "detail": "no row"}', "not applied: a bug")),
-    problem(507, "refused", "no room for writes: full"), b"HTTP/1.1 204 No Content\r\n\r\n",
-    *(reply(status, "<html>a page of a proxy") for status in (302, 401, 404, 413, 429, 502)),
-    b"", b"no HTTP\r\n" + CLOSE + b"\r\n", reply(200, '"cut"', CLOSE)[:-1], reply(200, '"last"', CLOSE),
-    b"HTTP/1.0 200 OK\r\n" + CLOSE + b'\r\n"up to the end"',
-    b'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n"a\r\n2\r\nb"\r\n0\r\n\r\n',
+    problem(507, "refused", "no room for writes: full"), reply(204, "", INDEX),
+    *(reply(status, "<html>a page of a proxy") for status in (200, 302, 401, 404, 413, 429, 502)),
+    b"", b"no HTTP\r\n" + CLOSE + b"\r\n", reply(200, '"cut"', INDEX + CLOSE)[:-1], reply(200, '"last"', INDEX + CLOSE),
+    b"HTTP/1.0 200 OK\r\n" + INDEX + CLOSE + b'\r\n"up to the end"',
+    b"HTTP/1.1 200 OK\r\n" + INDEX + b'Transfer-Encoding: chunked\r\n\r\n2\r\n"a\r\n2\r\nb"\r\n0\r\n\r\n',
 ]
 
 
@@ -215,6 +232,71 @@ def test_type_of_a_problem_chooses_the_class(serve: Any, kind: Any, route: str, 
     with pytest.raises(Refused, match=f"^{detail}$") as raised:
         run(kind(node.address, TIMEOUT_S).call(write)) if kind is AsyncAppClient else kind(node.address, TIMEOUT_S).call(write)
     assert raised.type is error
+
+
+def end_of(call: Any) -> Any:
+    """Returns the result of a call, or the first value of a watch, of either client."""
+    async def first() -> Any:
+        async with contextlib.aclosing(call):
+            return await anext(call)
+
+    if isinstance(call, (AsyncIterator, Awaitable)):
+        return run(first() if isinstance(call, AsyncIterator) else call)
+    return next(call) if isinstance(call, Iterator) else call
+
+
+@pytest.mark.parametrize("kind", [AppClient, AsyncAppClient])
+@pytest.mark.parametrize("page", [
+    reply(200, "<html>Log in"), reply(200), reply(200, '"text"'), reply(201, '"text"'), reply(204), problem(200, "refused")])
+def test_page_of_a_proxy_is_no_result(serve: Any, kind: Any, page: bytes) -> None:
+    answers = [None, page, None, page, None, page, reply(401)]
+    node = serve(lambda _: answers.pop(0))
+    client = kind(node.address, TIMEOUT_S)
+    assert [end_of(client.call(write, "a")), end_of(client.query(read, "b"))] == ["a", "b"]
+    with pytest.raises(Unknown):  # The proxy may have passed the first attempt on.
+        end_of(client.call(write))
+
+
+@pytest.mark.parametrize("kind", [AppClient, AsyncAppClient])
+@pytest.mark.parametrize("answer", [problem(409, "committed"), reply(204, "", INDEX)], ids=["node", "node of 0.1.22"])
+def test_command_whose_result_is_lost_is_committed_and_not_repeated(serve: Any, kind: Any, answer: bytes) -> None:
+    node = serve(lambda it: answer if it.session else None)
+    with pytest.raises(Committed):
+        end_of(kind(node.address, TIMEOUT_S).call(write))
+    assert node.count("submit") == 1
+
+
+@pytest.mark.parametrize("method", ["query", "watch"])
+@pytest.mark.parametrize("kind", [AppClient, AsyncAppClient])
+def test_token_reaches_another_machine_in_plain_text_only_if_the_address_says_so(
+        serve: Any, kind: Any, method: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def ask(endpoint: str, timeout: float = TIMEOUT_S, **credentials: Any) -> Any:
+        return end_of(getattr(kind(endpoint, timeout, **credentials), method)(read))
+
+    node, file = serve(), tmp_path / "token"
+    file.write_text("secret")
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: [(socket.AF_INET, socket.SOCK_STREAM, 0, "", node.server_address)])
+    for endpoint, credentials in [("node.test:1", {"token": "secret"}), ("node.test:1", {"token_file": file}), ("ann:secret@node.test:1", {})]:
+        reason, timeout = "", 0.05
+        while "write http://node.test:1," not in reason:
+            with pytest.raises(Unknown) as raised:
+                ask(endpoint, timeout := timeout * 2, **credentials)
+            reason = str(raised.value)
+            assert re.search("handshake|timed out|in time|no time left", reason)
+    assert node.requests == []
+
+    for endpoint in "http://node.test:1", "localhost:1", node.address:
+        ask(endpoint, token="secret")
+    ask("node.test:1")
+    assert [it.authorization for it in node.requests] == ["Bearer secret"] * 3 + [None]
+
+
+@pytest.mark.parametrize(("host", "has_tls"), [
+    ("LocalHost", False), ("127.8.9.1", False), ("[::1]", False), ("::1", False),
+    ("127.0.0.1.test", True), ("localhost.test", True), ("192.0.2.1", True), ("[2001:db8::1]", True)])
+def test_only_loopback_gets_a_token_without_tls(host: str, has_tls: bool) -> None:
+    (node,) = AppClient(f"{host}:6003", token="secret")._client._link().nodes
+    assert (address_of(node)[2] is not None) == has_tls
 
 
 @pytest.mark.parametrize("count", [30, 1000])

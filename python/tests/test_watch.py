@@ -196,6 +196,8 @@ def test_server_without_a_stream_is_passed_over_and_named_if_no_other_is_left(se
     assert next(watch(old, serve(HEAD + value(1, "b")))) == "b"
     with pytest.raises(Refused, match="not from Outrigger"):
         next(watch(old))
+    with pytest.raises(Refused, match="header Accept"):
+        next(watch(serve(plain(200, '"a"').replace(b"\r\n", b"\r\nOutrigger-Index: 7\r\n", 1))))
     with pytest.raises(Refused, match="status 404 Not Found, not from Outrigger"):
         next(watch(serve(plain(404, "<html>"))))
 

@@ -174,6 +174,7 @@ def node_that_wants_a_new_token(file: Path, seen: list[str | None]) -> Iterator[
                 status, body = 401, b'{"outcome": "refused", "detail": "the token is invalid"}'
             self.send_response(status)
             self.send_header("Content-Length", str(len(body)))
+            self.send_header("Outrigger-Index", "7")
             self.end_headers()
             self.wfile.write(body)
 

@@ -270,7 +270,7 @@ class Writer(threading.local):
         status, detail = self.connection.ask("POST", "/v1/kv", body, {"Outrigger-Forward": "no"})
         if status == 200:
             return True
-        if status not in (0, 202, 421, 503, 504):
+        if status not in (0, 421, 503, 504):
             fail(f"a transaction got {status}: {detail.decode()}")
         self.connection.close()
         self.connection = None

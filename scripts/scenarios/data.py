@@ -58,7 +58,7 @@ class Shop:
         while not self.run.ended.is_set():
             with contextlib.closing(random.choice(self.cluster.nodes).connect()) as connection:
                 status, _ = connection.ask("POST", "/v1/call/add", json.dumps({"name": name}), {"Idempotency-Key": key})
-            if status in (200, 204):
+            if status in (200, 409):
                 return status
             time.sleep(0.02)
         return 0
@@ -194,7 +194,7 @@ def purge(shop: Shop) -> None:
     shop.run.say(f"the erased value was in {len(before)} files, and is in none")
     if "gaps before it" in shop.command("status"):
         fail("the archive has a gap")
-    if shop.add(ERASED, ERASED) != 204 or shop.number("SELECT count(*) FROM counts") != 1:
+    if shop.add(ERASED, ERASED) != 409 or shop.number("SELECT count(*) FROM counts") != 1:
         fail("a command with a key has run again")
 
 

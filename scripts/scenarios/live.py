@@ -40,7 +40,7 @@ from shop import faults
 WATCHERS, IDLE_S = 1000, 12
 LARGE_BYTES, FILLING_CHANGES, LARGE_CHANGES = 400_000, 15, 60
 SILENCE_S = 20  # Four heartbeats. After that, a client takes the node for dead.
-NOT_FINAL = (0, 202, 503, 504)  # A busy machine can have an election at any time, which causes these statuses.
+NOT_FINAL = (0, 503, 504)  # A busy machine can have an election at any time, which causes these statuses.
 # Each counter has its own table, because a node watches tables.
 PROGRAM = '''import time
 from dataclasses import dataclass

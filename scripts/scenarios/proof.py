@@ -178,7 +178,6 @@ class Deliveries(Caller):
         while not ended.wait(pause_s):
             began, number = time.monotonic(), len(self.waits) + 1
             key = {"Idempotency-Key": f"write-{number}"}
-            # 202 says that the write still waits, so it is no answer yet.
             while (answer := connection.ask("POST", "/v1/call/write", "{}", key)).status != 200:
                 if self.run.ended.wait(0.02):
                     return

@@ -45,6 +45,14 @@ class Credentials {
     };
   }
 
+  get hasToken() {
+    return this.#token !== undefined;
+  }
+
+  get hasTls() {
+    return Boolean(this.tls.ca || this.tls.cert);
+  }
+
   /** Whether a token that was refused may soon have a successor, as after a new cluster key. */
   get isRenewed() {
     return this.#file !== undefined;

@@ -5,10 +5,12 @@ const { objectIn } = require('./errors.js');
 
 /** The address of a pod that has gone does not even refuse a connection. */
 const CONNECT_MS = 2000;
-/** And all statuses from 500. */
+/** And all statuses from 500. Nodes of 0.1.22 send 202 for 504. */
 const TRY_AGAIN = [202, 408, 421, 429];
 /** Other statuses of a proxy, such as 404, can be its error page for a node that has failed. */
 const NOT_FORWARDED = [401, 407, 413, 429];
+/** As `URL` writes them. Any other name can lead to another machine tomorrow, so it is not looked up. */
+const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 
 /**
  * @typedef {object} Reply
@@ -39,11 +41,10 @@ class Endpoint {
   constructor(text, credentials) {
     const { tls } = credentials;
     this.#credentials = credentials;
-    const hasTls = Boolean(tls.ca || tls.cert);
     this.#mayBeProxy = text.includes('://');
-    this.#url = parseUrl(this.#mayBeProxy ? text : `${hasTls ? 'https' : 'http'}://${text}`);
+    this.#url = parseUrl(this.#mayBeProxy ? text : `${schemeOf(text, credentials)}://${text}`);
     const isSecure = this.#url.protocol === 'https:';
-    if (hasTls && !isSecure)
+    if (credentials.hasTls && !isSecure)
       throw new TypeError(`${this.#url.origin} does not use ca and cert: write https://`);
     // Unlike the global agents, these never use a proxy of the environment.
     const Agent = isSecure ? https.Agent : http.Agent;
@@ -76,12 +77,16 @@ class Endpoint {
     /** @type {Promise<Reply>} */
     const reply = new Promise((resolve) => {
       let isConnected = false;
+      let isInHandshake = false;
       /** @param {{ message: string, code?: string }} error */
       const fail = ({ message, code }) => {
         const isRejected =
           !isConnected && Boolean(/** @type {any} */ (request.socket)?.authorizationError);
-        const advice = isRejected ? '; check the option ca, and the names in the certificate' : '';
-        const text = `no answer from ${url.origin}: ${message || code}${advice}`;
+        let advice = '';
+        if (isRejected) advice = '; check the option ca, and the names in the certificate';
+        else if (isInHandshake)
+          advice = `. The TLS handshake has failed: give the node a certificate with --http-certificate. In a network that you trust, write http://${url.host}, which sends a token as plain text`;
+        const text = `no answer from ${url.origin}: ${message.trim() || code}${advice}`;
         resolve({ outcome: isConnected ? 'unknown' : 'refused', text, isRejected });
         request.destroy();
       };
@@ -89,8 +94,10 @@ class Endpoint {
       request.on('error', fail).on('socket', (socket) => {
         isConnected = !socket.connecting;
         if (isConnected) return;
+        socket.once('connect', () => (isInHandshake = true));
         socket.once(url.protocol === 'https:' ? 'secureConnect' : 'connect', () => {
           isConnected = true;
+          isInHandshake = false;
         });
         if (!isRetry)
           timers.push(
@@ -128,7 +135,8 @@ class Endpoint {
         const chunks = [];
         response.on('data', (chunk) => chunks.push(chunk));
         response.on('end', () => {
-          const reply = this.judge(route, status, Buffer.concat(chunks).toString());
+          const hasIndex = 'outrigger-index' in response.headers;
+          const reply = this.judge(route, status, Buffer.concat(chunks).toString(), hasIndex);
           const text = `${url.origin} has answered without a stream: let your proxy pass on the header Accept`;
           const lacksStream = stream && reply.outcome === 'applied';
           resolve(lacksStream ? { outcome: 'refused', text, isRejected: true } : reply);
@@ -139,15 +147,21 @@ class Endpoint {
     return reply.finally(() => timers.forEach(clearTimeout));
   }
 
-  /** @param {string} route @param {number} status @param {string} text @returns {Reply} */
-  judge(route, status, text) {
+  /**
+   * A proxy's own page can have any status. So a result needs the header Outrigger-Index. A new
+   * session has no index, and the caller knows it by its body.
+   * @param {string} route @param {number} status @param {string} text @returns {Reply}
+   */
+  judge(route, status, text, hasIndex = false) {
     const isFinal = status < 500 && !TRY_AGAIN.includes(status);
-    if ([200, 201].includes(status) && isJson(text))
-      return { status, isFinal, outcome: 'applied', text };
-    if (status === 204)
+    const isResult = route === 'sessions' ? status === 201 : status === 200 && hasIndex;
+    if (isResult && isJson(text)) return { status, isFinal, outcome: 'applied', text };
+    // From a node of 0.1.22.
+    if (status === 204 && hasIndex)
       return { status, isFinal, outcome: 'committed', text: 'the result is no longer kept' };
     const { type, outcome, detail, index, error: kind, attributes } = objectIn(text);
-    if (['refused', 'committed', 'unknown'].includes(outcome)) {
+    // A result can look like a problem.
+    if (status !== 200 && ['refused', 'committed', 'unknown'].includes(outcome)) {
       if (status === 401 && this.#credentials.isRenewed) return { status, outcome, text: detail };
       if (status === 424 && index) return { status, isFinal, outcome: 'committed', text: detail };
       // With these, `unknown` only means an earlier attempt. But a proxy can have made one.
@@ -155,6 +169,10 @@ class Endpoint {
       const known = isRefused ? 'refused' : outcome;
       const code = `${type}`.replace('urn:outrigger:problem:', '');
       return { status, isFinal, outcome: known, text: detail, code, kind, attributes };
+    }
+    if (status < 300 && !isResult) {
+      const cause = 'not from Outrigger, or a proxy has removed the header Outrigger-Index';
+      return { outcome: 'unknown', text: `${this.#url.origin}: status ${status}, ${cause}` };
     }
     const isRefused = route === 'submit' ? NOT_FORWARDED.includes(status) : isFinal;
     return {
@@ -167,6 +185,16 @@ class Endpoint {
   close() {
     for (const agent of Object.values(this.#agents)) agent.destroy();
   }
+}
+
+/**
+ * Chooses for `host:port`. A secret goes over a network in plain text only if the address says so.
+ * @param {string} text @param {import('./credentials.js').Credentials} credentials
+ */
+function schemeOf(text, credentials) {
+  const { hostname, username } = parseUrl(`http://${text}`);
+  const hasSecret = credentials.hasToken || username !== '';
+  return credentials.hasTls || (hasSecret && !LOOPBACK.test(hostname)) ? 'https' : 'http';
 }
 
 /** @param {string} text */

@@ -111,6 +111,8 @@ class Watch {
   #readEvent(endpoint, { id, type, data }) {
     if (type === 'problem') return endpoint.judge('query', objectIn(data).status ?? 422, data);
     if (type !== 'message') return;
+    if (!/^\d+$/.test(id))
+      throw new Error('its events have no log index, so they are not from Outrigger');
     const index = BigInt(id);
     if (index < (this.#index ?? 0))
       throw new Error(

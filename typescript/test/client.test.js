@@ -1,6 +1,7 @@
 // The client, against a server that gives the answers of a script.
 
 const assert = require('node:assert/strict');
+const dns = require('node:dns');
 const { once } = require('node:events');
 const { createServer } = require('node:http');
 const { test } = require('node:test');
@@ -14,12 +15,16 @@ const refused = (code, detail) => ({
 });
 const stored = (detail) => [422, refused('refused-by-machine', detail)];
 
+const INDEX = { 'Outrigger-Index': 7 };
+
 const ANSWERS = {
-  ok: [200, 7],
+  ok: [200, 7, INDEX],
   no_leader: [503, { outcome: 'unknown', detail: 'no leader' }],
   late: [504, { outcome: 'unknown', detail: 'not in time' }],
-  slow: [202, { outcome: 'committed', detail: 'not applied yet' }],
-  not_kept: [204, {}],
+  slow: [504, { outcome: 'committed', detail: 'not applied yet' }],
+  not_kept: [409, { outcome: 'committed', detail: 'no longer kept' }],
+  slow_at_0_1_22: [202, { outcome: 'committed', detail: 'not applied yet' }],
+  not_kept_at_0_1_22: [204, {}, INDEX],
   expired: [410, { outcome: 'unknown', detail: 'the session has expired' }],
   denied: [401, { outcome: 'refused', detail: 'no token' }],
   sold_out: stored('{"error": "SoldOut", "detail": "no tea"}'),
@@ -58,10 +63,15 @@ async function serve(t, script, scheme = '') {
         .end(JSON.stringify({ session: `s${++sessions}`, ttl_ms: 3_600_000 }));
     }
     const step = script[Math.min(seen.length, script.length - 1)];
-    seen.push({ id: `${headers['outrigger-session']}/${headers['outrigger-sequence']}`, socket });
+    seen.push({
+      id: `${headers['outrigger-session']}/${headers['outrigger-sequence']}`,
+      socket,
+      headers,
+    });
     if (step === 'reset') socket.destroy();
     else if (typeof step === 'function') step(response);
-    else response.writeHead(ANSWERS[step][0]).end(JSON.stringify(ANSWERS[step][1]));
+    else
+      response.writeHead(ANSWERS[step][0], ANSWERS[step][2]).end(JSON.stringify(ANSWERS[step][1]));
   });
   server.keepAliveTimeout = 0;
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -115,11 +125,59 @@ test('error holds for all attempts', async (t) => {
     [['reused'], 'Refused'],
     [['slow', 'reset'], 'Committed'],
     [['reset', 'not_kept'], 'Committed'],
+    [['slow_at_0_1_22', 'reset'], 'Committed'],
+    [['not_kept_at_0_1_22', 'ok'], 'Committed'],
   ];
   for (const [script, name, scheme] of cases) {
     const { call } = await serve(t, script, scheme);
     await assert.rejects(call(), { name }, `${script}`);
   }
+});
+
+test('page of a proxy is no result', async (t) => {
+  const pages = [
+    [200, '<html>Log in'],
+    [200, ''],
+    [200, '{}'],
+    [201, '{}'],
+    [204, ''],
+    [200, '{"outcome": "refused"}'],
+  ];
+  for (const [status, text] of pages) {
+    const page = (response) => response.writeHead(status).end(text);
+    const { client, call } = await serve(t, [page, 'ok', page, 'ok', page, 'denied']);
+    assert.deepEqual([await call(), await client.query(notes)], [7, 7]);
+    // The proxy may have passed the first attempt on.
+    await assert.rejects(call(), { name: 'Unknown' });
+  }
+});
+
+test('token reaches another machine in plain text only if the address says so', async (t) => {
+  const { seen, server } = await serve(t, ['ok']);
+  const { port } = server.address();
+  t.mock.method(dns, 'lookup', (_name, { all }, done) =>
+    all ? done(null, [{ address: '127.0.0.1', family: 4 }]) : done(null, '127.0.0.1', 4),
+  );
+  async function ask(host, token) {
+    const client = new AppClient(`${host}:${port}`, { token, timeoutMs: TIMEOUT_MS });
+    return client.query(notes).finally(() => client.close());
+  }
+
+  hurry(t);
+  const advice = { name: 'Unavailable', message: /handshake has failed.* write http:/s };
+  await assert.rejects(ask('node.test', 'secret'), advice);
+  await assert.rejects(ask('127.0.0.1.test', 'secret'), advice);
+  await assert.rejects(ask('ann:secret@node.test'), advice);
+  const watcher = new AppClient(`node.test:${port}`, { token: 'secret', timeoutMs: TIMEOUT_MS });
+  await assert.rejects(watcher.watch(notes).next(), advice);
+  assert.equal(seen.length, 0);
+
+  for (const host of ['http://node.test', 'localhost', '127.0.0.1']) await ask(host, 'secret');
+  await ask('node.test');
+  assert.deepEqual(
+    seen.map((it) => it.headers.authorization),
+    [...Array(3).fill('Bearer secret'), undefined],
+  );
 });
 
 test('refusal has the class of the program, also after an attempt without an answer', async (t) => {
@@ -146,10 +204,10 @@ test('close leaves the session to a command that has begun meanwhile', async (t)
   const { client, call, closed } = await serve(t, [
     (response) => {
       second = call();
-      response.end('1');
+      response.writeHead(200, INDEX).end('1');
     },
     'reset',
-    (response) => response.end(JSON.stringify(closed)),
+    (response) => response.writeHead(200, INDEX).end(JSON.stringify(closed)),
   ]);
   await Promise.all([call(), client.close()]);
   assert.deepEqual([await second, closed], [[], ['s1']]);

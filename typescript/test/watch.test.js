@@ -128,13 +128,18 @@ test('watch throws what a query throws', async (t) => {
 });
 
 test('endpoint without a stream is passed over, and named if no other is left', async (t) => {
-  const proxy = await serve(t, plain(200, '"a"'));
+  const proxy = await serve(t, (response) => response.setHeader('Outrigger-Index', 7).end('"a"'));
   assert.equal(await next(watch([proxy, await serve(t, open(value(1, 'b')))])), 'b');
   await assert.rejects(next(watch(proxy)), { name: 'Refused', message: /header Accept/ });
   await assert.rejects(next(watch(await serve(t, plain(404, '<html>')))), {
     name: 'Refused',
     message: /status 404/,
   });
+});
+
+test('neither a page nor the events of a proxy are values', async (t) => {
+  const node = await serve(t, plain(200, '"page"'), open('data: "event"\n\n'), open(value(1, 'a')));
+  assert.equal(await next(watch(node)), 'a');
 });
 
 test('watch without a first value gives up as a query does', async (t) => {

@@ -216,7 +216,7 @@ test('client without endpoints takes the variables, and reads its token again', 
   const node = http.createServer(({ headers: { authorization } }, response) => {
     seen.push(authorization);
     fs.writeFileSync(tokenFile, 'new');
-    if (authorization !== 'Bearer old') return response.end('[]');
+    if (authorization !== 'Bearer old') return response.setHeader('Outrigger-Index', 7).end('[]');
     response.writeHead(401).end('{"outcome": "refused", "detail": "the token is invalid"}');
   });
   await once(node.listen(0, '127.0.0.1'), 'listening');

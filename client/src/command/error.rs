@@ -14,6 +14,9 @@ use crate::bench::{BenchError, Kind};
 use crate::endpoints::EndpointsError;
 use crate::{CommandId, Error, Refusal};
 
+/// The command is in the log, but its result is not known.
+pub(super) const COMMITTED_EXIT_CODE: u8 = 5;
+
 /// An [`anyhow::Error`] is printed with `{}`. The errors of our libraries name their causes already, so
 /// `{:#}` would say those twice.
 #[derive(Debug, thiserror::Error)]
@@ -165,7 +168,9 @@ impl CliError {
             Self::Print(_) => ("not-printed", 3),
             Self::Request(Error::NoLeader { .. }) | Self::NoNodeAnswers { .. } => ("no-leader", 4),
             Self::Start(_) => ("not-started", 4),
-            Self::Request(Error::CommittedNotApplied { .. }) => ("committed-not-applied", 5),
+            Self::Request(Error::CommittedNotApplied { .. }) => {
+                ("committed-not-applied", COMMITTED_EXIT_CODE)
+            }
             Self::Lock(LockError::Held(_)) => ("lock-held", 75),
             Self::Lock(LockError::Lost { .. }) => ("lock-lost", 76),
             Self::Lock(LockError::NotStarted { .. }) => ("not-started", 127),

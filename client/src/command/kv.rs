@@ -15,7 +15,7 @@ use serde_json::json;
 use super::common::{Common, duration};
 use super::error::CliError;
 use super::input::{joined, key_of, read_input};
-use super::output::{Report, result_text};
+use super::output::Report;
 use super::quoting::quoted;
 use super::read::read;
 use crate::kv::encode;
@@ -200,8 +200,7 @@ impl KvCommand {
             } else if verb.reply != Reply::Stored {
                 let json = verb.reply.add_to(json, answer)?;
                 let text = answer.map(|answer| text_of(&command, answer, index)).transpose()?;
-                let text = result_text(&receipt, |_| text.unwrap_or_default());
-                return Ok(Report::of_write(&receipt, text, json));
+                return Ok(Report::of_result(&receipt, |_| text.unwrap_or_default(), json));
             }
             let text = format!("Success! Set {} to: {}", quoted(key), quoted(command.value()));
             Ok(Report::of_write(&receipt, text, with_bytes(json, "value", Some(command.value()))))

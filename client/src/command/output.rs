@@ -14,7 +14,7 @@ use protocol::kv::json::with_bytes;
 use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;
 
-use super::error::CliError;
+use super::error::{COMMITTED_EXIT_CODE, CliError};
 use super::quoting;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -58,6 +58,26 @@ impl Report {
         json["index"] = json!(receipt.index);
         add_command_id(&mut json, receipt.command_id);
         Self::new(human, json)
+    }
+
+    /// Reports the result of a command, converted by `show`. A result that the cluster no longer
+    /// has may have been a refusal, so it is no success.
+    pub(crate) fn of_result<T, S: Into<Vec<u8>>>(
+        receipt: &Receipt<T>,
+        show: impl FnOnce(&T) -> S,
+        mut json: Value,
+    ) -> Self {
+        if let Some(result) = &receipt.result {
+            return Self::of_write(receipt, show(result), json);
+        }
+
+        let index = receipt.index;
+        let text = format!(
+            "The command has run at index {index}, but its result is no longer kept. \
+             Read the data to see what it has changed"
+        );
+        json["error"] = json!("result-not-kept");
+        Self::of_write(receipt, text, json).with_exit_code(COMMITTED_EXIT_CODE)
     }
 
     /// Adds the members of a list to those of `json`.
@@ -128,20 +148,6 @@ pub(crate) fn explain_json(failure: &CliError) -> String {
         add_command_id(&mut object, *command_id);
     }
     format!("{object}\n")
-}
-
-/// Returns the result of a command as text, converted by `show`. If the cluster no longer has the
-/// result, the text says so.
-pub(crate) fn result_text<T, S: Into<Vec<u8>>>(
-    receipt: &Receipt<T>,
-    show: impl FnOnce(&T) -> S,
-) -> Vec<u8> {
-    match &receipt.result {
-        Some(result) => show(result).into(),
-        None => {
-            format!("Applied at index {}, but the result is no longer kept", receipt.index).into()
-        }
-    }
 }
 
 fn add_command_id(object: &mut Value, command_id: CommandId) {
@@ -266,14 +272,15 @@ mod tests {
     fn output_of_writes_has_result_session_and_sequence() {
         let add = |result: Option<i64>| {
             let (receipt, json) = (receipt(result), json!({ "key": "k", "value": result }));
-            Report::of_write(&receipt, result_text(&receipt, i64::to_string), json)
+            Report::of_result(&receipt, i64::to_string, json)
         };
         assert_eq!(human(&add(Some(-3))), "-3\n");
         let expected = json!({
             "key": "k", "value": -3, "index": 12, "session": "000000000000002a", "sequence": 7
         });
         assert_eq!(json(&add(Some(-3))), expected);
-        assert!(human(&add(None)).contains("Applied at index 12"));
+        assert!(human(&add(None)).contains("has run at index 12"));
+        assert_eq!([add(Some(-3)).exit_code, add(None).exit_code], [0, 5]);
     }
 
     #[test]

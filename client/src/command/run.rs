@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::read::read;
 use crate::endpoints::{Sources, parse_one};
 use crate::{Answer, Client, DEFAULT_ENDPOINT, DEFAULT_TIMEOUT, Endpoint, LogFilter, Options};
+use bytes::Bytes;
 use protocol::keys::{ClusterKeys, KeyFile};
 use protocol::kv::json::with_bytes;
 use protocol::token::Token;
@@ -17,7 +18,7 @@ use super::cli::{Cli, Verb};
 use super::common::Common;
 use super::error::CliError;
 use super::input::text_of;
-use super::output::{Format, Report, result_text};
+use super::output::{Format, Report};
 use super::{access, health, measure, naming, operations, program, rotation, status};
 
 /// Default key file. `scripts/cluster.sh` and a node with default settings use it, too.
@@ -126,11 +127,11 @@ async fn ask(client: &Client, common: &Common, verb: Verb) -> Result<Report, Cli
         Verb::Submit { text } => {
             let receipt = client.submit(text_of(&text, common.is_escaped)?).await?;
             let json = with_bytes(json!({}), "result", receipt.result.as_deref());
-            let text = result_text(&receipt, |result| match &result[..] {
+            let show = |result: &Bytes| match &result[..] {
                 [] => format!("Success! Applied at index {}", receipt.index).into_bytes(),
                 result => result.to_vec(),
-            });
-            Ok(Report::of_write(&receipt, text, json))
+            };
+            Ok(Report::of_result(&receipt, show, json))
         }
         Verb::Query { text } => {
             let query = text_of(&text, common.is_escaped)?;

@@ -23,7 +23,7 @@ type Client struct {
 	// https://user:password@proxy/path. Default: the local cluster.
 	Nodes   []string
 	Timeout time.Duration // Limit for a call, with all its retries. Default: 10 s.
-	Token   string        // Nodes on other machines need it, and HTTPS.
+	Token   string        // Nodes on other machines need it. With it, host:port means HTTPS, except for loopback.
 
 	node    uint32 // Counts up when a node does not answer.
 	mutex   sync.Mutex
@@ -108,10 +108,7 @@ func (c *Client) QueryAfter(ctx context.Context, query []byte, afterIndex uint64
 	if result, err = reply.unpack(); err != nil {
 		return nil, 0, err
 	}
-	if index, err = strconv.ParseUint(reply.index, 10, 64); err != nil {
-		return nil, 0, Refused("the answer has no header Outrigger-Index: check the proxy")
-	}
-	return result, index, nil
+	return result, reply.index, nil
 }
 
 // Watch calls changed with the result of a query now, and again when it has changed. It can skip

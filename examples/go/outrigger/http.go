@@ -13,12 +13,16 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 )
 
 const maxWaitingQueries = 128
+
+const handshakeAdvice = ". The TLS handshake has failed: give the node a certificate with --http-certificate, " +
+	"and name its authority in SSL_CERT_FILE. In a network that you trust, write http://%s, which sends a token as plain text"
 
 // All clients share these. Queries that wait have their own connections, so that they never hold up
 // other requests. Each of them takes a place first.
@@ -64,6 +68,10 @@ func (c *Client) endpoints() (urls []endpoint, err error) {
 			u.RawQuery+u.Fragment != "" || strings.Contains(u.Path, "@") {
 			return nil, fmt.Errorf("invalid endpoint %q: use host:port or http://host:port", shown)
 		}
+		// A secret goes over a network in plain text only if the address says http://.
+		if hasSecret := c.Token != "" || u.User != nil; hasSecret && !isURL && !isLoopback(u.Hostname()) {
+			u.Scheme = "https"
+		}
 		urls = append(urls, endpoint{*u, isURL})
 	}
 	if urls == nil {
@@ -72,9 +80,14 @@ func (c *Client) endpoints() (urls []endpoint, err error) {
 	return urls, nil
 }
 
+// Any other name can lead to another machine tomorrow, so it is not looked up.
+func isLoopback(host string) bool {
+	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
+}
+
 type reply struct {
 	result       []byte
-	index        string // The header Outrigger-Index.
+	index        uint64 // The header Outrigger-Index.
 	outcome      string // Empty if there is a result.
 	detail       string
 	status       int // 0 unless a node answered.
@@ -97,12 +110,18 @@ func (r reply) unpack() ([]byte, error) {
 
 // post sends a request once. The reply tells the outcome of this attempt.
 func (c *Client) post(ctx context.Context, node endpoint, call call, limit time.Duration) reply {
-	var connections uint32
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { atomic.AddUint32(&connections, 1) }}
+	var connections, handshakes uint32
+	trace := &httptrace.ClientTrace{
+		GotConn:           func(httptrace.GotConnInfo) { atomic.AddUint32(&connections, 1) },
+		TLSHandshakeStart: func() { atomic.AddUint32(&handshakes, 1) },
+	}
 	fail := func(err error) reply {
 		failed := reply{outcome: "unknown", detail: fmt.Sprintf("%s: %v", node.Host, err)}
 		if atomic.LoadUint32(&connections) == 0 {
 			failed.outcome = "refused"
+			if atomic.LoadUint32(&handshakes) > 0 {
+				failed.detail += fmt.Sprintf(handshakeAdvice, node.Host)
+			}
 		}
 		return failed
 	}
@@ -149,26 +168,30 @@ func (c *Client) post(ctx context.Context, node endpoint, call call, limit time.
 	if err != nil {
 		return fail(err)
 	}
-	answered := replyOf(node, call.route, response.StatusCode, result)
-	answered.index = response.Header.Get("Outrigger-Index")
+	index, err := strconv.ParseUint(response.Header.Get("Outrigger-Index"), 10, 64)
+	answered := replyOf(node, call.route, response.StatusCode, result, err == nil)
+	answered.index = index
 	return answered
 }
 
-func replyOf(node endpoint, route string, status int, body []byte) reply {
+// A proxy's own page can have any status. So a result needs the header Outrigger-Index. A new session
+// has no index, and the caller knows it by its body.
+func replyOf(node endpoint, route string, status int, body []byte, hasIndex bool) reply {
 	isFinal := status < 500
-	switch status {
-	case 200, 201:
+	switch {
+	case status == 200 && hasIndex, status == 201 && route == "sessions":
 		return reply{status: status, isFinal: true, result: body}
-	case 204:
+	case status == 204 && hasIndex: // From a node of 0.1.22, which also sends 202 for 504.
 		return reply{status: status, isFinal: true, outcome: "committed", detail: "it is no longer kept"}
-	case 202, 408, 421, 429:
+	case status < 300, status == 408, status == 421, status == 429:
 		isFinal = false
 	}
 	var problem struct {
 		Outcome, Detail string
 		Index           uint64
 	}
-	if json.Unmarshal(body, &problem) == nil && problem.Outcome != "" {
+	// A result can look like a problem.
+	if status != 200 && json.Unmarshal(body, &problem) == nil && problem.Outcome != "" {
 		// With these, "unknown" only means an earlier attempt. But a proxy can have made one.
 		if (status == 408 || status == 421 || status == 503) && !node.mayBeProxy {
 			problem.Outcome = "refused"
@@ -179,6 +202,9 @@ func replyOf(node endpoint, route string, status int, body []byte) reply {
 	}
 	foreign := reply{isFinal: status == 413, outcome: "unknown"}
 	foreign.detail = fmt.Sprintf("%s: status %d %s, not from Outrigger", node.Host, status, http.StatusText(status))
+	if status == 200 {
+		foreign.detail += ", or a proxy has removed the header Outrigger-Index"
+	}
 	// Other statuses of a proxy, such as 302 and 404, can be its error page for a node that failed.
 	isNotForwarded := status == 401 || status == 407 || status == 413 || status == 429
 	if isNotForwarded || isFinal && route != "submit" {

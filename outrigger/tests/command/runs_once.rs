@@ -294,8 +294,8 @@ fn fifty_megabytes_of_waiting_commands_hide_no_result() {
     let (gate, pad) = (cluster.path("gate"), " ".repeat(1_000_000));
     let commit = |name: &str| {
         let body = format!(r#"add {{"name": "{name}"{pad}}}"#);
-        let status = || ask(&cluster, 1, "POST /v1/submit", &[], &body).status;
-        wait_until("it is committed", || status() == 202);
+        let answer = || ask(&cluster, 1, "POST /v1/submit", &[], &body).body;
+        wait_until("it is committed", || answer().contains("committed-not-applied"));
     };
     commit(&gate);
     for number in 0..50 {

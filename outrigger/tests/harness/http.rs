@@ -43,8 +43,12 @@ impl Reply {
         serde_json::from_slice(&self.body).expect("JSON")
     }
 
+    fn has_lost_result(&self) -> bool {
+        self.status == 409 && self.json()["type"] == "urn:outrigger:problem:result-not-kept"
+    }
+
     /// Whether to retry. These statuses mean that the command is pending, not applied, or has an
-    /// unknown outcome.
+    /// unknown outcome. A node of 0.1.22 says 202 for a pending command.
     fn is_temporary(&self) -> bool {
         matches!(self.status, 202 | 503 | 504)
     }
@@ -154,14 +158,18 @@ impl LoadClient for HttpCaller {
         let reply = self.submit(&format!("INCR {key}")).await;
         match StatusCode::from_u16(reply.status) {
             Ok(StatusCode::OK) => Some(reply.text().parse().expect("INCR answers in decimal")),
-            Ok(StatusCode::NO_CONTENT) if reply.header("outrigger-result") == "not-kept" => None,
+            _ if reply.has_lost_result() => None,
             _ => panic!("session {}: {reply:?}", self.session),
         }
     }
 
     async fn append(&mut self, key: &str, text: &str) {
         let reply = self.submit(&format!("APPEND {key} {text}")).await;
-        assert!([200, 204].contains(&reply.status), "session {}: {reply:?}", self.session);
+        assert!(
+            reply.status == 200 || reply.has_lost_result(),
+            "session {}: {reply:?}",
+            self.session
+        );
     }
 
     fn failures(self) -> Vec<String> {

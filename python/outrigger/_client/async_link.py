@@ -227,7 +227,7 @@ class AsyncLink:
                 connection.close()
             connection = connection or await Connection.open(node, time.monotonic() + wait)
             call.stop_if_cancelled()
-            status, answer = await connection.exchange(request, wait, call.deadline)
+            status, answer, index = await connection.exchange(request, wait, call.deadline)
         except (OSError, ValueError) as error:
             raise node.broken(error, Unknown if connection else Refused) from None
         finally:
@@ -235,9 +235,7 @@ class AsyncLink:
                 self._idle[node].append(connection)
             elif connection:
                 connection.close()
-        if status in (200, 201):
-            return answer
-        raise node.failure(status, answer)
+        return node.result(route, status, answer, index)
 
     def _close_idle(self, node: _Node) -> None:
         while connection := self._take_idle(node):

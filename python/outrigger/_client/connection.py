@@ -168,8 +168,8 @@ class Connection:
                 return isinstance(error, (BlockingIOError, ssl.SSLWantReadError))
         return False
 
-    async def exchange(self, request: bytes, patience: float, deadline: float) -> tuple[int, bytes]:
-        """Returns the status and the body of the answer. The other side may be silent for `patience` seconds.
+    async def exchange(self, request: bytes, patience: float, deadline: float) -> tuple[int, bytes, int | None]:
+        """Returns the status, the body and the index of the answer. The other side may be silent for `patience` seconds.
 
         Raises `OSError`, or `ValueError` if the answer is no HTTP.
         """
@@ -192,7 +192,7 @@ class Connection:
                 raise TimeoutError("timed out")
         if response.keeps_connection and not unsent:
             self._usable_until = time.monotonic() + _IDLE_SECONDS
-        return response.status, bytes(body)
+        return response.status, bytes(body), response.index
 
     def close(self) -> None:
         self._link.close()

@@ -14,6 +14,7 @@ class Response:
 
     def __init__(self) -> None:
         self.status, self.media_type, self.is_complete = 0, "", False
+        self.index: int | None = None  # The header Outrigger-Index.
         self.keeps_connection = False  # Whether another request may follow.
         self._unread = bytearray()
         self._is_chunked = False
@@ -50,6 +51,8 @@ class Response:
         # After the last chunk, lines follow that this class does not read.
         self.keeps_connection = (lines[0].startswith("http/1.1") and not self._is_chunked
                                  and "close" not in headers.get("connection", ""))
+        index = headers.get("outrigger-index", "")
+        self.index = int(index) if index.isdecimal() else None
         self.status, self.media_type = status, headers.get("content-type", "").partition(";")[0].strip()
 
     def _take_until(self, end: bytes) -> bytes | None:

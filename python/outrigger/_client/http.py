@@ -8,6 +8,7 @@ import contextlib
 import functools
 import importlib
 import io
+import ipaddress
 import itertools
 import json
 import math
@@ -37,7 +38,8 @@ class Client:
     `endpoints` is a list, or one text with commas. An endpoint is the `host:port` of a node, or a
     URL. Always name a proxy by its URL, such as `https://user:password@proxy/path`. Nodes on other
     machines need HTTPS and a `token`, or a `token_file`, which is read again for each request.
-    `ca_file` has the certificates to trust. With it, `host:port` means HTTPS.
+    `ca_file` has the certificates to trust. With it, `host:port` means HTTPS. With a token,
+    `host:port` means HTTPS unless the host is `localhost` or a loopback address.
 
     The client repeats a request until it gets an answer, for at most `timeout` seconds. A repeated
     command is applied only once. Create one client and keep it. Threads can share it: it sends up
@@ -92,10 +94,7 @@ class Client:
             return self._call(_Link.query, query, max_stale_ms).result
         if max_stale_ms is not None:
             raise ValueError("pass only one of after_index and max_stale_ms")
-        answer = self._call(_Link.wait, query, int(after_index))
-        if answer.index is None:
-            raise Refused("the answer has no header Outrigger-Index: a proxy must pass it on")
-        return answer
+        return self._call(_Link.wait, query, int(after_index))
 
     def watch(self, query: Any = "", stop: threading.Event | None = None) -> Iterator[Any]:
         """Yields the result of a query now, and again whenever it has changed.
@@ -196,6 +195,14 @@ def _parse_endpoint(text):
             return url
     shown = text.rpartition("@")[2]  # Without the password.
     raise ValueError(f"invalid endpoint {shown!r}: use host:port or http://host:port")
+
+
+def _is_loopback(host: str) -> bool:
+    """Any other name can lead to another machine tomorrow, so it is not looked up."""
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
 
 
 class _Session:
@@ -369,7 +376,7 @@ class _Retries:
         return (Unavailable if self.known is Refused else self.known)(self.reason or "no time left")
 
 
-_TRY_AGAIN = (202, 408, 421, 429)  # And all statuses from 500.
+_TRY_AGAIN = (202, 408, 421, 429)  # And all statuses from 500. Nodes of 0.1.22 send 202 for 504.
 # Other statuses of a proxy, such as 302 and 404, can be its error page for a node that failed.
 _NOT_FORWARDED = (401, 407, 413, 429)
 
@@ -467,6 +474,9 @@ class _Node:
         self.url, self.idle = url, collections.deque()  # Its methods need no lock.
         self.name, self.path = url.netloc.rpartition("@")[2], url.path.rstrip("/")
         self.may_be_proxy = bool(url.scheme)
+        has_secret = token or token_file or url.username
+        if has_secret and not url.scheme and not _is_loopback(url.hostname):
+            self.url = url._replace(scheme="https")
         self.headers = {"Authorization": f"Bearer {token.strip()}"} if token else {}
         if url.username:
             login = urllib.parse.unquote_to_bytes(f"{url.username}:{url.password or ''}")
@@ -514,8 +524,19 @@ class _Node:
                 self.idle.append(connection)
             elif connection:
                 connection.http.close()
-        if status in (200, 201):
-            return answer, index
+        return self.result(route, status, answer, index), index
+
+    def result(self, route, status, answer, index):
+        """Returns the result in an answer, or raises `_Failure`.
+
+        A proxy's own page can have any status. So a result needs the header Outrigger-Index. A new
+        session has no index, and the caller knows it by its body.
+        """
+        is_result = status == 201 if route.startswith("sessions") else status == 200 and index is not None
+        if is_result:
+            return answer
+        if status == 204 and index is not None:  # From a node of 0.1.22.
+            raise _Failure(Committed, "the command has run, but its result is no longer kept", status, False)
         raise self.failure(status, answer)
 
     def take_idle(self) -> _Connection | None:
@@ -526,26 +547,35 @@ class _Node:
 
     def broken(self, error, outcome):
         """Returns the `_Failure` of an attempt that has got no answer."""
-        reason, port = f"{self.name}: {str(error) or type(error).__name__}", self.url.port or 0
-        if hasattr(error, "verify_code"):
-            reason += ". For your own certificate, pass ca_file, or set SSL_CERT_FILE"
-        elif outcome is Unknown and port % 10 == 4:
+        reason, port = self.explain(error, is_connected=outcome is Unknown), self.url.port or 0
+        if outcome is Unknown and port % 10 == 4:
             reason += f". If this is the raft port, use {port - 1} for HTTP"
         return _Failure(outcome, reason, 0, True)
 
+    def explain(self, error, is_connected):
+        """Returns why a connection has failed, and for a handshake of TLS what to do."""
+        reason = f"{self.name}: {str(error) or type(error).__name__}"
+        if hasattr(error, "verify_code"):
+            return f"{reason}. For your own certificate, pass ca_file, or set SSL_CERT_FILE"
+        if is_connected or not (self.tls or self.url.scheme == "https"):
+            return reason
+        if not isinstance(error, (importlib.import_module("ssl").SSLError, ConnectionResetError)):
+            return reason
+        return (f"{reason}. The TLS handshake has failed: give the node a certificate with --http-certificate. "
+                f"In a network that you trust, write http://{self.name}, which sends a token as plain text")
+
     def failure(self, status, answer):
-        if status == 204:
-            reason = "the command was applied, but its result is no longer kept"
-            return _Failure(Committed, reason, status, False)
         errors = {
             "refused": Refused, "committed": Committed, "applied": Committed, "unknown": Unknown,
         }
         try:
-            problem = json.loads(answer)
+            problem = {} if status == 200 else json.loads(answer)  # A result can look like a problem.
             error, reason = errors[problem["outcome"]], problem["detail"]
         except (ValueError, LookupError, TypeError):
             meaning = _http().responses.get(status, "")
             reason = f"{self.name}: status {status} {meaning}, not from Outrigger"
+            if status == 200:
+                reason += ", or a proxy has removed the header Outrigger-Index"
             return _Failure(Refused if status in _NOT_FORWARDED else Unknown, reason, status, True)
         if status == 401 and self.token_file:  # After a new cluster key, the file gets a new token.
             return _Failure(Refused, reason, 503, False)

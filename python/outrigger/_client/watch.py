@@ -106,8 +106,7 @@ class Watch:
 
     def lose(self, cause: object) -> None:
         if self.is_open:
-            advice = ". For your own certificate, pass ca_file, or set SSL_CERT_FILE" if hasattr(cause, "verify_code") else ""
-            self.is_open, self._reason = False, f"{self._node.name}: {str(cause) or type(cause).__name__}{advice}"
+            self.is_open, self._reason = False, self._node.explain(cause, is_connected=self._response.status != 0)
 
     def pause(self) -> float:
         """Returns the seconds until the next connection, or raises the error that ends the watch."""
@@ -132,6 +131,9 @@ class Watch:
             self._deadline, self._pause, self._rejections = None, _FIRST_PAUSE_SECONDS, {}
 
     def _read_problem(self, status: int, document: bytes) -> None:
+        if status == 200 and self._response.index is not None:
+            self._reject(f"{self._node.name} has answered without a stream: let your proxy pass on the header Accept")
+            return
         kind, reason, status, is_foreign, *_ = self._node.failure(status, document).args
         self.is_open, self._reason = False, reason
         if status >= 500 or status in _TRY_AGAIN:

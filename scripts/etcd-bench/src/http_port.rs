@@ -69,7 +69,7 @@ impl Http {
             .map_err(|error| BenchError::new(Kind::Connection, &error))?;
         let body = &self.buffer[head_bytes..];
         let kind = match status {
-            200..300 if status != 202 => return Ok(body),
+            200..300 => return Ok(body),
             404 => Kind::WrongAnswer,
             400..500 => Kind::Refused,
             503 => Kind::Busy,

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::api::{Api, Applied, parameters};
-use super::problem::Problem;
+use super::problem::{Problem, result_not_kept};
 use super::{body, conditions, log};
 
 #[derive(Deserialize)]
@@ -26,14 +26,15 @@ struct Position {
 /// Submits a command. Clients of `httpraft` read the result from `success`.
 pub(super) async fn submit(api: Api, request: Request) -> Result<Response, Problem> {
     let submitted = submit_entry(&api, request).await;
-    let Applied { index, .. } = submitted.map_err(|problem| problem.with("success", false))?;
+    let index = submitted.map_err(|problem| problem.with("success", false))?;
     let leader = *api.shared().leader.borrow();
     let leader = leader.and_then(|leader| api.http_address(leader.0));
     let document = json!({ "success": true, "leader": leader.unwrap_or_default(), "index": index });
     Ok(body::json(index, &document))
 }
 
-async fn submit_entry(api: &Api, request: Request) -> Result<Applied, Problem> {
+/// Returns the log index of the command.
+async fn submit_entry(api: &Api, request: Request) -> Result<u64, Problem> {
     let (head, body) = request.into_parts();
     let options = api.options(&head)?;
     conditions::refuse(&head.headers)?;
@@ -41,7 +42,8 @@ async fn submit_entry(api: &Api, request: Request) -> Result<Applied, Problem> {
     let Submission { entry } = body::parse_json(&body).map_err(|error| {
         Problem::bad_request(format!("the body must be JSON, {{\"entry\": \"TEXT\"}}: {error}"))
     })?;
-    api.submit(options, entry.into()).await
+    let Applied { index, result } = api.submit(options, entry.into()).await?;
+    result.and(Some(index)).ok_or_else(|| result_not_kept(index))
 }
 
 /// Returns one entry of the log.

@@ -32,9 +32,8 @@ macro_rules! kinds {
 // The status, the usual outcome of the command, the last part of the type, and the title.
 //
 // The outcome is `Unknown` if this or an earlier attempt may have been applied, or if an operator can
-// still skip the command.
+// still skip the command. No status is 2xx, because HTTP libraries take each of those for a success.
 kinds! {
-    CommittedNotApplied = 202 Committed "committed-not-applied" "Committed, but not applied yet";
     MachineFails = 424 Unknown "machine-fails" "A command breaks the state machine each time";
     BadRequest = 400 Refused "bad-request" "The request is invalid";
     CrossOrigin = 403 Refused "cross-origin" "The request came from a web page of another site";
@@ -63,6 +62,7 @@ kinds! {
     Paused = 503 Refused "paused" "The command is paused";
     OverQuota = 507 Refused "no-room" "The quota is reached, or the disks are full";
     NotResponding = 503 Refused "not-responding" "This node does not answer";
+    CommittedNotApplied = 504 Committed "committed-not-applied" "Committed, but not applied yet";
     Unknown = 504 Unknown "unknown" "The command may have been applied";
     Unavailable = 504 Refused "unavailable" "The read was not answered in time";
 }
@@ -282,6 +282,13 @@ impl IntoResponse for Problem {
         }
         response
     }
+}
+
+/// Returns the problem for a command whose result is lost. That result may have been a refusal.
+pub(super) fn result_not_kept(index: u64) -> Problem {
+    let detail = "the command has run, but its result is no longer kept. Read the data to see \
+                  what it has changed; repeating the command does not help";
+    Problem { outcome: Outcome::Committed, ..Problem::new(Kind::ResultNotKept, detail).at(index) }
 }
 
 /// Returns the problem for a command that the state machine refused. It changed nothing.

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::api::{Answered, Api, Applied};
 use super::headers::{SESSION, session_number};
-use super::problem::Problem;
+use super::problem::{Problem, result_not_kept};
 use super::{body, conditions};
 
 pub(super) async fn submit(api: Api, request: Request) -> Result<Response, Problem> {
@@ -19,10 +19,8 @@ pub(super) async fn submit(api: Api, request: Request) -> Result<Response, Probl
     conditions::refuse(&head.headers)?;
     let command = options.body(body, MAX_COMMAND_BYTES).await?;
     let Applied { index, result } = api.submit(options, command).await?;
-    Ok(match result {
-        Some(result) => body::raw(index, result),
-        None => body::no_content(index, false),
-    })
+    let result = result.ok_or_else(|| result_not_kept(index))?;
+    Ok(body::raw(index, result))
 }
 
 pub(super) async fn query(api: Api, request: Request) -> Result<Response, Problem> {

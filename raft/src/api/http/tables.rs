@@ -13,7 +13,7 @@ use protocol::tables::{self, Invocation, MAX_KEY_BYTES, OPENAPI_QUERY};
 use serde_json::value::RawValue;
 
 use super::api::{Answered, Api, Applied, RequestOptions, parameters};
-use super::problem::{Kind, Problem};
+use super::problem::{Kind, Problem, result_not_kept};
 use super::{body, conditions, live};
 
 const KEY: &str = "idempotency-key";
@@ -32,7 +32,8 @@ pub(super) async fn call(
     let args = arguments(&options.body(body, MAX_COMMAND_BYTES).await?)?;
     let submitted = api.submit(options, Invocation::encode(&name, &args, key)).await;
     let Applied { index, result } = submitted.map_err(Problem::with_refusal)?;
-    Ok(result.map_or_else(|| body::no_content(index, false), |result| json(index, result)))
+    let result = result.ok_or_else(|| result_not_kept(index))?;
+    Ok(json(index, result))
 }
 
 /// `POST /v1/query/NAME`.

@@ -5,9 +5,9 @@ use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
+use axum::http::HeaderName;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::request::Parts;
-use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
 use protocol::client::WatchError;
@@ -53,9 +53,10 @@ struct Start {
 pub(super) async fn watch(api: Api, head: Parts) -> Result<Response, Problem> {
     let Start { from, eventsource, key, prefix } = parameters(&head)?;
     let from = match single_value(&head.headers, &LAST_EVENT_ID)? {
-        // With this status, an `EventSource` stops connecting.
+        // With any status but 200, an `EventSource` stops connecting.
         Some(COMPACTED_ID) => {
-            return Ok((StatusCode::NO_CONTENT, [(CACHE_CONTROL, "no-store")]).into_response());
+            let detail = "a snapshot has replaced the next entry; read the data, and watch again";
+            return Err(Problem::new(Kind::Compacted, detail));
         }
         Some(id) => after_event(id)?,
         None => from.map_or(0, NonZeroU64::get),

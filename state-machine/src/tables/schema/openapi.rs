@@ -75,7 +75,7 @@ fn operation(id: &str, it: &Signature, parameters: &Value) -> Value {
         "parameters": parameters,
         "responses": {
             "200": {"description": "Its result.", "content": content(it.result.as_ref())},
-            "202": problem, "default": problem,
+            "default": problem,
         },
     })
 }

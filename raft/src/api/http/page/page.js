@@ -48,9 +48,11 @@ async function ask(path, options = {}) {
   const token = sessionStorage.getItem("token");
   const headers = token ? { authorization: `Bearer ${token}` } : {};
   const response = await fetch(path, { ...options, headers });
-  // 202 is a problem document, too: the command is not applied yet.
-  if (response.status === 200 || response.status === 204) return response;
-  const problem = await response.json().catch(() => ({ detail: response.statusText }));
+  // A proxy can show its own page with the status 200. The result of a command or a query has an index.
+  const isOfNode = options.method !== "POST" || response.headers.has("outrigger-index");
+  if (response.status === 200 && isOfNode) return response;
+  const foreign = { detail: `status ${response.status}, not from Outrigger`, outcome: "unknown" };
+  const problem = await response.json().then((it) => (it?.outcome ? it : foreign), () => foreign);
   throw Object.assign(new Error(problem.detail), { status: response.status, outcome: problem.outcome });
 }
 

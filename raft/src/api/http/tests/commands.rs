@@ -89,7 +89,7 @@ async fn command_errors_map_to_http_problems() {
         (Err(SubmitError::TooLarge { bytes: 2, limit: 1 }.into()), "413 too-large refused"),
         (Err(SubmitError::OutsideWindow { sequence: 9 }.into()), "409 outside-window refused"),
         (Err(acknowledged.into()), "409 already-acknowledged unknown"),
-        (Err(committed.into()), "202 committed-not-applied committed"),
+        (Err(committed.into()), "504 committed-not-applied committed"),
         (Err(stuck.into()), "424 machine-fails unknown"),
         (Err(SubmitError::Unknown { reason }.into()), "504 unknown unknown"),
     ];
@@ -97,7 +97,7 @@ async fn command_errors_map_to_http_problems() {
         let served = serve(Script { submit, ..Script::default() }).await;
         let reply = served.ask(line, &[], "x").await;
         assert_eq!(reply.problem(), problem, "{line}");
-        let is_committed = [422, 202, 424].contains(&reply.status);
+        let is_committed = [422, 424].contains(&reply.status) || problem.ends_with("committed");
         assert_eq!(reply.header("outrigger-index"), is_committed.then_some("5"), "{line}");
         assert_eq!(reply.header("retry-after"), (reply.status == 503).then_some("1"), "{line}");
     })
@@ -105,7 +105,18 @@ async fn command_errors_map_to_http_problems() {
     let expired = Script { submit: Err(expired.into()), ..Script::default() };
     let reply = serve(expired).await.ask("PUT /v1/sessions/0000000000000005", &[], "").await;
     assert_eq!(reply.problem(), "410 session-expired unknown");
-    let reply = serve(forgotten()).await.ask("POST /v1/submit", &[], "x").await;
+}
+
+/// The lost result may have been a refusal. A plain write of a key has no result to lose.
+#[tokio::test]
+async fn command_without_its_result_is_no_success() {
+    let served = serve(forgotten()).await;
+    for line in ["POST /v1/submit", "POST /request"] {
+        let reply = served.ask(line, &[], r#"{"entry": "x"}"#).await;
+        assert_eq!(reply.problem(), "409 result-not-kept committed", "{line}");
+    }
+
+    let reply = served.ask("PUT /v1/kv/k", &[], "x").await;
     assert_eq!((reply.status, reply.header("outrigger-result")), (204, Some("not-kept")));
 }
 

@@ -91,7 +91,7 @@ async fn committed_conditional_write_has_outcome_unknown() {
         let reply = served.ask(line, headers, body).await;
         assert_eq!(
             reply.problem(),
-            format!("202 committed-not-applied {outcome}"),
+            format!("504 committed-not-applied {outcome}"),
             "{line} {body}"
         );
         assert_eq!(reply.header("outrigger-index"), Some("5"), "{line}");

@@ -61,7 +61,8 @@ async fn eventsource_learns_of_a_compaction_and_stops() {
     let event = "id: compacted\ndata: {\"first_index\":7,\"kind\":\"compacted\"}\n\n";
     assert_eq!(unchunked(&reply.body), event);
     assert_eq!(reply.header("x-accel-buffering"), Some("no"));
-    assert_eq!(served.ask(line, &["Last-Event-ID: compacted"], "").await.status, 204);
+    let again = served.ask(line, &["Last-Event-ID: compacted"], "").await;
+    assert_eq!(again.problem(), "410 compacted refused");
 }
 
 /// Serves a log with the entries 7 to 9. Earlier entries are compacted.
