@@ -77,6 +77,7 @@ def _write(migration: Migration, schema: _Schema, models: dict[str, Declared], c
             migration.statements.append(f"DROP INDEX {index.spelling}")
         elif index.mentions & {*change.dropped}:
             migration.notes.append(f"the index {index.name} is dropped, because it uses a dropped column")
+            migration.statements.append(f"DROP INDEX {index.spelling}")
         else:
             wanted.pop(key, None)
             again += [index] * change.needs_rebuild

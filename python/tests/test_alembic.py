@@ -1,9 +1,11 @@
 """Migrations that are generated from models. Needs `outrigger` on the path."""
 
 import re
+import subprocess
 import sys
 import uuid
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -11,6 +13,7 @@ import sqlalchemy as sa
 from outrigger.alembic import main, next_migration
 from outrigger.sqlalchemy import engine
 from sqlalchemy.dialects import postgresql
+from support.cluster import dev
 
 from outrigger import App, Sandbox
 
@@ -277,6 +280,38 @@ def test_rules_follow_the_model_and_those_written_by_hand_stay() -> None:
     third = """INSERT OR IGNORE INTO t VALUES (0, 1), (0, 2), (7, 2), (8, 6);
         INSERT INTO t DEFAULT VALUES; CREATE INDEX sums ON t (a)"""
     assert rows_after("SELECT * FROM t", first, second, third) == [(0, 1), (0, 2), (None, 5)]
+
+
+def test_node_takes_a_migration_in_which_the_model_gives_up_a_uniqueness(tmp_path: Path) -> None:
+    """A sandbox is not checked for losses."""
+    before = models_with(
+        key(),
+        sa.Column("mail", sa.Text, unique=True),
+        sa.Column("nick", sa.Text(collation="NOCASE"), unique=True),
+        sa.Column("code", sa.Text, unique=True),
+        sa.Column("old", sa.Text),
+        sa.Index("olds", sa.text("length(old)"), unique=True),
+    )
+    after = models_with(
+        sa.Column("id", sa.Integer),
+        sa.Column("mail", sa.Text),
+        sa.Column("nick", sa.Text, unique=True),
+        sa.Column("code", sa.Text, unique=True),
+    )
+    first = next_migration(app_with(), before).replace("/* model */ (length", "(length")
+    first += "INSERT INTO t (id, mail) VALUES (1, 'ann');"
+    second = next_migration(app_with(first), after)
+    drops = re.findall("-- outrigger: drops (.*)", second)
+    assert sorted(drops) == ["t(id)", "t(mail)", "t(nick)"], second
+
+    def install(*migrations: str) -> Path:
+        app = f"App('test', {dict(zip('12', migrations))!r})"
+        (program := tmp_path / "app.py").write_text(f"from outrigger import App\n{app}.run()")
+        return program
+
+    with dev(tmp_path, install(first)):
+        install(first, second)
+        subprocess.run(["outrigger", "upgrade", f"--data={tmp_path / 'data'}"], check=True)
 
 
 def test_changed_check_replaces_that_of_an_earlier_release() -> None:

@@ -158,8 +158,20 @@ fn new_migration_runs_only_with_its_version_and_only_if_the_data_allows_it() {
     migrate(&cluster, "2.sql", "CREATE TABLE u (id SERIAL)");
     cluster.refuses(&["upgrade"], "the migration 2.sql is refused: the type SERIAL");
 
-    migrate(&cluster, "2.sql", "UPDATE counts SET count = 10 * count");
+    // Nothing could bring the rows back, so no flag passes this.
+    let rebuild = "CREATE TABLE new (name TEXT PRIMARY KEY, count);
+                   INSERT INTO new SELECT name, 10 * count FROM counts WHERE name = 'tea';
+                   DROP TABLE counts; ALTER TABLE new RENAME TO counts";
+    migrate(&cluster, "2.sql", rebuild);
+    for upgrade in [&["upgrade"][..], &["upgrade", "--force"]] {
+        cluster.refuses(upgrade, "the migration 2.sql would lose 1 of the 2 rows of counts");
+    }
+    migrate(&cluster, "2.sql", "CREATE VIEW sums AS SELECT sum(cuont) FROM counts");
+    cluster.refuses(&["upgrade", "--force"], "the view sums would fail: no such column: cuont");
+
+    migrate(&cluster, "2.sql", &format!("-- outrigger: drops counts\n{rebuild}"));
     let told = cluster.control(&["upgrade"]);
+    assert!(told.contains("The migration 2.sql drops 1 of the 2 rows of counts."), "{told}");
     assert!(told.contains("They will hold up writes for about"), "{told}");
     assert_eq!(cluster.client(&["query", COUNT]), "10\n");
     migrate(&cluster, "2.sql", "SELECT 1");

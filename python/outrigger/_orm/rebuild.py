@@ -28,6 +28,7 @@ def quoted(name: str) -> str:
 @dataclasses.dataclass
 class Migration:
     notes: list[str] = dataclasses.field(default_factory=list)
+    drops: list[str] = dataclasses.field(default_factory=list)  # What a node would take for a loss.
     stops: list[str] = dataclasses.field(default_factory=list)
     statements: list[str] = dataclasses.field(default_factory=list)
 
@@ -43,9 +44,10 @@ class Migration:
 
     def __str__(self) -> str:
         notes = "".join(f"-- Look at this: {' '.join(it.split())}\n" for it in self.notes)
+        drops = "".join(f"-- outrigger: drops {' '.join(it.split())}\n" for it in self.drops)
         stops = [*self.stops, "DROP TABLE _stops"] if self.stops else []
         statements = "".join(f"{it};\n" for it in [*stops, *self.statements])
-        return notes + (_STOPS if stops else "") + statements
+        return notes + drops + (_STOPS if stops else "") + statements
 
 
 def alter(migration: Migration, change: Change, triggers: list[str], searches: dict[str, str]) -> None:
@@ -61,6 +63,7 @@ def alter(migration: Migration, change: Change, triggers: list[str], searches: d
             f"ALTER TABLE {old.spelling} ADD COLUMN {new.column_sql(it)}" for it in change.added
         ]
         return
+    migration.drops += [f"{old.name}({', '.join(columns)})" for columns in _lost_keys(old, new)]
     values, name = _values(migration, change), f"_new_{old.name}"
     spelling = name if re.fullmatch(r"\w+", name) else quoted(name)
     migration.statements.append(new.sql(spelling))
@@ -86,6 +89,26 @@ def alter(migration: Migration, change: Change, triggers: list[str], searches: d
         if values.get(new.columns[key].spelling) != old.columns[key].spelling
     }
     _keep_searches(migration, change, changed, triggers, searches)
+
+
+def _lost_keys(old: Table, new: Table) -> list[tuple[str, ...]]:
+    """Returns the columns of each primary key and each `UNIQUE` that the new table lacks, or compares in another way."""
+
+    def keys(table: Table) -> list[tuple[str, ...]]:
+        return [it.columns for it in table.clauses if it.kind in ("PRIMARY", "UNIQUE")]
+
+    def is_kept(columns: tuple[str, ...]) -> bool:
+        return any({*other} == {*columns} for other in keys(new)) and all(
+            _collation(old, key) in ("", _collation(new, key)) for key in columns
+        )
+
+    return [columns for columns in keys(old) if not is_kept(columns)]
+
+
+def _collation(table: Table, key: str) -> str:
+    if clause := table.find("COLLATE", key):
+        return clause.value.exact
+    return table.columns[key].type.lower().partition(" collate ")[2]
 
 
 def _rowid(*tables: Table) -> str | None:

@@ -197,20 +197,34 @@ async fn unfit_work(trial: &Trial) -> Vec<Unfit> {
     trial.inspect().await.ok().flatten().unwrap_or_default().unfit
 }
 
-/// Commits the next entry, at which the migrations run. Returns their time, if there were any.
-async fn migrate(trial: &Trial, at: Point) -> Result<Option<Duration>, Objection> {
+/// What the new migrations have done to the present data.
+struct Migrated {
+    time: Duration,
+    /// A sentence for each table that loses rows on purpose.
+    removals: Vec<String>,
+}
+
+/// Commits the next entry, at which the migrations run, if there are any.
+async fn migrate(trial: &Trial, at: Point) -> Result<Option<Migrated>, Objection> {
     let mut entry = Entry::with_event(&Event::default(), at.time_ms.max(1));
     entry.header.term = at.last.term.0;
 
     let began = Instant::now();
     match trial.commit(at.last.index.0 + 1, &entry, at.level).await {
-        Ok(run) => Ok(Logged::of(&run.writes).migrations.map(|_| began.elapsed())),
+        Ok(run) => {
+            let Logged { migrations, removals, .. } = Logged::of(&run.writes);
+            Ok(migrations.map(|_| Migrated { time: began.elapsed(), removals }))
+        }
         Err(fault) => Err(Objection::Unusable(format!("fails on the present data:\n{fault}"))),
     }
 }
 
-fn show_migrations(time: Option<Duration>) {
-    let Some(time) = time else { return };
+fn show_migrations(migrated: Option<Migrated>) {
+    let Some(Migrated { time, removals }) = migrated else { return };
+    for removal in removals {
+        print(&format!("{removal}\n"));
+    }
+
     let seconds = time.as_secs_f64().max(0.1);
     print(&format!(
         "The migrations work on the present data. They will hold up writes for about {seconds:.1} s.\n\

@@ -128,7 +128,8 @@ impl Tables {
         let time_ms = time_ms.map(i64::cast_unsigned).map_err(failure(doing))?;
         sql.level.set(self.level);
         let pending =
-            migrations::Pending::of(sql, &self.declaration, self.checked_migrations.unchecked())?;
+            migrations::Pending::of(sql, &self.declaration, self.checked_migrations.unchecked())?
+                .at_switch(self.checked_migrations);
         // The log has them, and before them perhaps the repair of the data at which they would fail now.
         if is_scratch || !Semantics::of(self.level).logs_writes {
             pending.try_out(time_ms)?;

@@ -257,10 +257,13 @@ impl Once<'_> {
 
 fn migrate(tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
     tables.sql.guard().enter((index, time_ms), None, Some(Secret::default()));
-    let all = migrations::run_pending(&tables.sql, &tables.declaration, tables.checked_migrations)
+    let ran = migrations::run_pending(&tables.sql, &tables.declaration, tables.checked_migrations)
         .map_err(|error| unmigrated(index, error))?;
     with_journal(&tables.sql, |Journal { writes, .. }| {
-        writes.migrations = all.into_iter().cloned().collect();
+        writes.migrations = ran.migrations.into_iter().cloned().collect();
+        if tables.storage.is_scratch {
+            writes.removals = ran.removals;
+        }
         writes.key_of_migrations = drawn_key(&tables.sql.guard());
     });
     Ok(())

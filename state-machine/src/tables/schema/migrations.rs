@@ -7,9 +7,16 @@
 //! A migration that would not run as its author means it, or not alike on all copies, is refused. But
 //! earlier releases have run such migrations, and each new copy must repeat that. So [`CheckedMigrations`] says which
 //! ones are checked, and a check only refuses: it never changes what a migration does.
+//!
+//! No migration can be taken back. So the new ones are also refused if they [lose something](losses) without saying so, or leave
+//! [a view or a trigger that does not work](unusable).
 
 mod flaws;
 mod foreign;
+mod losses;
+#[cfg(test)]
+mod losses_tests;
+mod protections;
 mod rows;
 #[cfg(test)]
 mod rows_tests;
@@ -19,6 +26,7 @@ mod tests;
 #[cfg(test)]
 mod tool_tests;
 mod triggers;
+mod unusable;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -30,6 +38,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, params};
 use tracing::warn;
 use xxhash_rust::xxh3::xxh3_128;
 
+use self::losses::Losses;
 use super::CheckedMigrations;
 use super::declaration::{Declaration, Stray};
 use crate::machine::MachineError;
@@ -82,6 +91,15 @@ pub(crate) struct Pending<'a> {
     whole: usize,
     /// Whether a trap among the amounts refuses a checked migration. Before its entry is known, it can only be a warning.
     is_strict: bool,
+    /// Whose tables they meet, if it is certain that no earlier release has run the checked ones there.
+    switch: Option<CheckedMigrations>,
+}
+
+/// The migrations that have just run.
+pub(crate) struct Ran<'a> {
+    pub(crate) migrations: Vec<&'a Migration>,
+    /// A sentence for each table from which they have removed rows on purpose.
+    pub(crate) removals: Vec<String>,
 }
 
 /// Why migrations have not run.
@@ -127,12 +145,11 @@ pub(crate) fn admit(
 }
 
 /// Call it first in a transaction. The guard has the entry at which they run, and `sql` has its level.
-/// Returns those that have run.
 pub(crate) fn run_pending<'a>(
     sql: &'a Sql,
     declaration: &'a Declaration,
     checked_migrations: CheckedMigrations,
-) -> Result<Vec<&'a Migration>, MachineError> {
+) -> Result<Ran<'a>, MachineError> {
     let is_new =
         checked_migrations == CheckedMigrations::ByLevel && sql.semantics().checks_migrations;
     let is_first = count_done(&sql.db).map_err(failure(DOING))? == 0;
@@ -141,21 +158,24 @@ pub(crate) fn run_pending<'a>(
         refuse_strays(declaration)?;
     }
     let mut pending =
-        Pending::of(sql, declaration, if is_new { 0 } else { checked_migrations.unchecked() })?;
+        Pending::of(sql, declaration, if is_new { 0 } else { checked_migrations.unchecked() })?
+            .at_switch(checked_migrations);
     // Only here is the level certain. A node that starts may have to repeat what an earlier release has admitted.
     if sql.semantics().refuses_traps {
         pending.checked.iter().try_for_each(refuse_traps)?;
         pending.is_strict = true;
     }
-    pending.apply(Some(LIMIT))?;
-    Ok(pending.all().collect())
+    let removals = pending.apply(Some(LIMIT))?;
+    Ok(Ran { migrations: pending.all().collect(), removals })
 }
 
 /// Executes migrations that the leader has run, without their checks and without a time limit. The
 /// guard has their entry. [`MachineError::Program`] says that they fail here.
 pub(crate) fn repeat(sql: &Sql, migrations: &[Migration]) -> Result<(), MachineError> {
     let whole = count_whole(sql, migrations);
-    Ok(Pending { sql, unchecked: migrations, checked: &[], whole, is_strict: false }.apply(None)?)
+    let pending =
+        Pending { sql, unchecked: migrations, checked: &[], whole, is_strict: false, switch: None };
+    Ok(pending.apply(None).map(drop)?)
 }
 
 pub(crate) fn count_done(db: &Connection) -> rusqlite::Result<usize> {
@@ -302,7 +322,13 @@ impl<'a> Pending<'a> {
                 return Err(refusal(name, &format!("{flaw}. {}", flaw.advice())));
             }
         }
-        Ok(Self { sql, unchecked, checked, whole, is_strict: false })
+        Ok(Self { sql, unchecked, checked, whole, is_strict: false, switch: None })
+    }
+
+    /// Lets them be refused for what they leave behind, too.
+    pub(crate) fn at_switch(self, checked_migrations: CheckedMigrations) -> Self {
+        let is_checked = self.sql.semantics().refuses_damage && !self.checked.is_empty();
+        Self { switch: is_checked.then_some(checked_migrations), ..self }
     }
 
     fn all(&self) -> impl Iterator<Item = &'a Migration> {
@@ -350,13 +376,14 @@ impl<'a> Pending<'a> {
     ) -> Result<(), Stop> {
         self.sql.guard().time_ms = time_ms;
         self.sql.execute_own("BEGIN IMMEDIATE")?;
-        let outcome = self.apply(Some(LIMIT)).and_then(|()| check().map_err(Stop::Other));
+        let outcome = self.apply(Some(LIMIT)).and_then(|_| check().map_err(Stop::Other));
         self.sql.roll_back().and_then(|()| self.sql.note_schema())?;
         outcome
     }
 
-    fn apply(&self, limit: Option<Duration>) -> Result<(), Stop> {
-        let (sql, Some(last)) = (self.sql, self.all().last()) else { return Ok(()) };
+    /// Returns [`Ran::removals`].
+    fn apply(&self, limit: Option<Duration>) -> Result<Vec<String>, Stop> {
+        let (sql, Some(last)) = (self.sql, self.all().last()) else { return Ok(Vec::new()) };
         // The pragma does nothing in a transaction, where it could lose count of broken keys. None is broken yet.
         let enforce = |is_on| sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, is_on);
         sql.guard().deadline = limit.map(|limit| Instant::now() + limit);
@@ -366,16 +393,20 @@ impl<'a> Pending<'a> {
         // A migration that has failed can have left these.
         drop(sql.forget_savepoints());
         sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, false)?;
-        outcome?;
-        Ok(sql.note_schema()?)
+        let removals = outcome?;
+        sql.note_schema()?;
+        Ok(removals)
     }
 
-    fn run_all(&self, last: &str) -> Result<(), Stop> {
+    fn run_all(&self, last: &str) -> Result<Vec<String>, Stop> {
         let sql = self.sql;
         sql.guard().has_last_rowid = false;
         // Its rows wait in tables that follow the old schema.
         import::abandon(sql)?;
         let own = own_names(sql)?;
+        // A new cluster and a test have nothing to lose, and must get through the old migrations.
+        let can_lose = self.switch.is_some_and(|checked| checked != CheckedMigrations::All)
+            && count_done(&sql.db)? > 0;
         let rows = rows::Before::these(sql, self.all())?;
         if sql.semantics().is_ordinary {
             statements::drop_temporary(sql)?;
@@ -383,12 +414,15 @@ impl<'a> Pending<'a> {
             sql.db.flush_prepared_statement_cache();
         }
         for (place, migration) in self.unchecked.iter().enumerate() {
-            run(sql, migration, false, place < self.whole)?;
+            run(sql, migration, false, place < self.whole, None)?;
         }
         sql.note_triggers()?;
         let before = if self.checked.is_empty() { None } else { Some(with_random_columns(sql)?) };
+        let were_unusable = self.switch.map(|_| unusable::all(sql)).transpose()?;
+        let mut losses = can_lose.then(|| Losses::new(rows.may_replace));
         for (place, migration) in (self.unchecked.len()..).zip(self.checked) {
-            let (name, traps) = (&migration.name, run(sql, migration, true, place < self.whole)?);
+            let name = &migration.name;
+            let traps = run(sql, migration, true, place < self.whole, losses.as_mut())?;
             if self.is_strict && !traps.is_empty() {
                 return Err(Stop::Other(refusal(name, &traps.join("; "))));
             }
@@ -411,10 +445,23 @@ impl<'a> Pending<'a> {
             let fault = "the schema has the text outrigger_, which belongs to the node";
             return Err(Stop::Other(after(fault.to_owned())));
         }
+        if let Some(losses) = &losses
+            && let Some(reason) = losses.refusal(sql)?
+        {
+            return Err(Stop::Other(MachineError::Program(reason)));
+        }
+        if let Some(before) = &were_unusable
+            && let Some(reason) = unusable::refusal(sql, before, self.checked)?
+        {
+            return Err(Stop::Other(MachineError::Program(reason)));
+        }
         // The check can find a key that refers to no unique column.
         let fault = sql.guarded(Mode::Node, |_| rows.fault_of_rows(sql));
         let fault = fault.map_err(|why| stop(last, "", why, true))?;
-        fault.map_or(Ok(()), |fault| Err(Stop::Rows(after(fault))))
+        if let Some(fault) = fault {
+            return Err(Stop::Rows(after(fault)));
+        }
+        Ok(losses.map_or_default(|losses| losses.removals()))
     }
 }
 
@@ -457,9 +504,10 @@ fn run(
     migration: &Migration,
     is_checked: bool,
     is_whole: bool,
+    losses: Option<&mut Losses>,
 ) -> Result<Vec<String>, Stop> {
     let (name, text) = (&migration.name, migration.text());
-    let traps = statements::run(sql, name, &running(&text, is_whole), is_checked)?;
+    let traps = statements::run(sql, name, &running(&text, is_whole), is_checked, losses)?;
     let time_ms = sql.guard().time_ms.cast_signed();
     let note = |text: &str| {
         sql.own("INSERT INTO outrigger_migrations VALUES (NULL, ?, ?, ?)")?

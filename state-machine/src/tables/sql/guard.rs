@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use rusqlite::hooks::AuthAction;
 
-pub(crate) use self::migrated::{Migrated, TableChanges};
+pub(crate) use self::migrated::{Intent, Intents, Migrated, TableChanges};
 use self::ordinary::Permission;
 use self::searching::Searching;
 use super::old_levels::Semantics;
@@ -49,7 +49,7 @@ impl Mode {
 #[derive(Debug, Default)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Guard {
-    pub(super) mode: Mode,
+    pub(crate) mode: Mode,
     pub(super) semantics: Semantics,
     pub(crate) deadline: Option<Instant>,
     pub(crate) index: u64,
@@ -62,7 +62,7 @@ pub(crate) struct Guard {
     /// It takes the place of `seed` once results have begun.
     pub(crate) secret: Option<Secret>,
     /// The tables that the statement of a command can change, if SQLite has just prepared it.
-    pub(super) touched: BTreeSet<String>,
+    pub(crate) touched: BTreeSet<String>,
     /// Why the statement was not allowed.
     pub(super) denial: Option<&'static str>,
     /// After the largest rowid, SQLite would choose random ones.
@@ -113,7 +113,7 @@ impl Guard {
             self.searching = Searching::default();
         }
         if self.mode == Mode::Migration {
-            self.migrated.note(action);
+            self.migrated.note(action, place);
         }
         // FTS5 prepares its own statements only while another one runs.
         let is_of_program = matches!(self.phase, Phase::Unseen | Phase::Preparing(_));

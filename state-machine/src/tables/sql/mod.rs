@@ -48,7 +48,9 @@ use self::counters::SameRowid;
 pub(super) use self::disk::{FILE, free_bytes};
 use self::functions::Functions;
 use self::guard::{Guard, Phase};
-pub(super) use self::guard::{Migrated, Mode, TableChanges, denial_of_joins, is_reserved};
+pub(super) use self::guard::{
+    Intent, Intents, Migrated, Mode, TableChanges, denial_of_joins, is_reserved,
+};
 pub(super) use self::old_levels::Semantics;
 use self::savepoints::Savepoints;
 pub(super) use self::schema::OwnTables;

@@ -54,6 +54,9 @@ pub(crate) struct Semantics {
     pub(crate) refuses_traps: bool,
     /// After migrations, only the rows that they can have broken are checked.
     pub(crate) checks_only_changed_tables: bool,
+    /// New migrations are refused for a loss, or for a view or a trigger that does not work. Only the leader checks that, and
+    /// a refusal writes nothing, so it need not wait for the nodes of 0.1.22.
+    pub(crate) refuses_damage: bool,
 }
 
 impl Semantics {
@@ -83,6 +86,7 @@ impl Semantics {
             has_exact_amounts: level >= 14,
             refuses_traps: level >= 14,
             checks_only_changed_tables: level >= 14,
+            refuses_damage: level >= 14,
         }
     }
 }

@@ -78,6 +78,10 @@ impl Sql {
         Ok(true)
     }
 
+    pub(crate) fn open_savepoints(&self) -> usize {
+        self.savepoints.borrow().0.len()
+    }
+
     /// Call it at the end of a run or a migration. After an error, the caller must undo that.
     pub(crate) fn forget_savepoints(&self) -> Result<(), Unreleased> {
         self.savepoints.take().0.pop().map_or(Ok(()), |(name, _)| Err(Unreleased(name)))

@@ -59,6 +59,9 @@ pub(crate) struct Writes {
     /// Only a dry run reads it.
     #[prost(message, optional, tag = 11)]
     pub(crate) turn: Option<Turn>,
+    /// A sentence for each table from which the migrations remove rows. Only a dry run has them, so no log does.
+    #[prost(string, repeated, tag = 12)]
+    pub(crate) removals: Vec<String>,
 }
 
 /// A program declares it, and the leader's run of it is a write.

@@ -15,6 +15,8 @@ pub struct Logged {
     pub shape: u64,
     /// Writes that have only its migrations, if it has any.
     pub migrations: Option<Bytes>,
+    /// In a dry run, a sentence for each table from which the migrations remove rows.
+    pub removals: Vec<String>,
     /// The errors of the timers, outcomes and workflows that have failed.
     pub failures: Vec<String>,
     /// Whether the tables have got the edition at this entry, or lost it.
@@ -70,6 +72,7 @@ impl Logged {
         logged.shape = shape.digest();
         logged.turn = writes.turn.unwrap_or_default();
         if !writes.migrations.is_empty() {
+            logged.removals = writes.removals;
             let Writes { time_ms, level, migrations, key_of_migrations, tables, .. } = writes;
             let alone = Writes {
                 time_ms,

@@ -13,7 +13,7 @@ pub(super) struct Before {
     /// In lower case.
     tables: BTreeSet<String>,
     /// Whether a write may resolve a conflict by deleting another row, of which SQLite does not tell the guard.
-    may_replace: bool,
+    pub(super) may_replace: bool,
 }
 
 /// One column of a foreign key. The names are in lower case.

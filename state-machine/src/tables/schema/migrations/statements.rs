@@ -4,6 +4,7 @@ use rusqlite::Batch;
 use rusqlite::config::DbConfig;
 use rusqlite::fallible_iterator::FallibleIterator;
 
+use super::losses::Losses;
 use super::{MAX_REASONS, Stop, foreign, refusal, stop};
 use crate::tables::sql::{Counters, Failure, Mode, Sql, advice, quoted, rejected, tokens};
 
@@ -12,6 +13,7 @@ const OF_ROWS: [&str; 6] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "SELECT", "
 struct Running<'a> {
     sql: &'a Sql,
     is_checked: bool,
+    losses: Option<&'a mut Losses>,
     done: usize,
     /// Whether SQLite has accepted the present statement.
     has_begun: bool,
@@ -25,9 +27,13 @@ pub(super) fn run(
     name: &str,
     text: &str,
     is_checked: bool,
+    mut losses: Option<&mut Losses>,
 ) -> Result<Vec<String>, Stop> {
     let mut traps = Vec::new();
-    let mut running = Running { sql, is_checked, done: 0, has_begun: false, changes: 0 };
+    if let Some(losses) = &mut losses {
+        losses.begin_migration(sql, name, text)?;
+    }
+    let mut running = Running { sql, is_checked, losses, done: 0, has_begun: false, changes: 0 };
     sql.set_counters(Counters::default());
     for statement in tokens::statements(text) {
         running.has_begun = false;
@@ -55,6 +61,9 @@ pub(super) fn run(
             return Err(stop(name, "", why, false));
         }
     }
+    if let Some(losses) = running.losses {
+        losses.end_migration(sql)?;
+    }
     Ok(traps)
 }
 
@@ -77,6 +86,9 @@ impl Running<'_> {
     fn as_other_tools(&mut self, statement: &str) -> Result<bool, Failure> {
         let sql = self.sql;
         if foreign::is_wrapping(statement) || sql.savepoint(statement)? {
+            if let Some(losses) = &mut self.losses {
+                losses.follow_savepoint(sql, begins(statement, &["ROLLBACK"]));
+            }
             self.done += 1;
             return Ok(false);
         }
@@ -129,6 +141,7 @@ impl Running<'_> {
             // For these two, SQLite itself reads what differs between copies. They have no subqueries.
             guard.is_checked = self.is_checked && !begins(text, &["ALTER", "DROP"]);
             guard.is_of_rows = begins(text, &OF_ROWS);
+            guard.migrated.intents.clear();
             guard.migrated.only_adds_column = begins(text, &["ALTER"])
                 && !tokens::code(text).any(|token| token.is(&["DROP", "RENAME", "REFERENCES"]));
         }
@@ -142,10 +155,20 @@ impl Running<'_> {
                 if let Some(why) = denial.filter(|_| !statement.readonly()) {
                     return Ok(Err(rejected(why)));
                 }
+                let intents = std::mem::take(&mut self.sql.guard().migrated.intents);
+                if let Some(losses) = &mut self.losses {
+                    // What it reads to count is no part of the migration.
+                    self.sql.guard().mode = Mode::Node;
+                    losses.before(self.sql, text, &intents)?;
+                    self.sql.guard().mode = Mode::Migration;
+                }
                 self.has_begun = true;
                 // The first step makes all changes.
                 statement.raw_query().next()?;
                 self.changes = if statement.readonly() { 0 } else { self.sql.read_counters(text) };
+                if let Some(losses) = &mut self.losses {
+                    losses.after(&intents, self.changes);
+                }
                 self.done += 1;
             }
             Ok(Ok(false))

@@ -172,7 +172,7 @@ fn what_only_resembles_a_flaw_runs() {
         "\u{feff}-- Windows\r\nCREATE TABLE u (\r\na DEFAULT ('a' || char(13, 10)));\r\n",
         "CREATE TABLE u (date, rootpage, \"port:8080\", \"a:4\"); ALTER TABLE u ADD CHECK (date > rootpage)",
         "ALTER TABLE t ADD w CHECK (date() < '2002' OR date() > '2020'); ALTER TABLE t RENAME TO u; DROP TABLE u",
-        "CREATE TABLE u AS SELECT * FROM t a, t b, t c, t d, t e; CREATE VIEW later AS SELECT * FROM missing",
+        "CREATE TABLE u AS SELECT * FROM t a, t b, t c, t d, t e; CREATE VIEW early AS SELECT * FROM late; CREATE TABLE late (a)",
         "CREATE TABLE u AS SELECT name, sql FROM sqlite_schema WHERE name = 't'; CREATE INDEX i ON u (name); DROP INDEX i",
     ] {
         assert_eq!(checked().migrate(&[FIRST, sql]), "ok", "{sql}");

@@ -10,6 +10,21 @@ pub(crate) struct Migrated {
     pub(crate) tables: BTreeMap<String, TableChanges>,
     /// Whether the present statement, if it alters a table, only adds a column without a foreign key.
     pub(crate) only_adds_column: bool,
+    /// Of the present statement.
+    pub(crate) intents: Intents,
+}
+
+/// By the name of the table or the view, in lower case.
+pub(crate) type Intents = BTreeMap<String, Intent>;
+
+/// What one statement is about to do to a table. Of several, the greatest counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Intent {
+    Write,
+    Delete,
+    DeleteInTrigger,
+    Alter,
+    Drop,
 }
 
 /// Without any of these, the table has got a column or an index.
@@ -24,8 +39,10 @@ pub(crate) struct TableChanges {
 }
 
 impl Migrated {
+    /// `place` is the trigger that has the action.
     #[allow(clippy::wildcard_enum_match_arm, reason = "the library has many actions")]
-    pub(super) fn note(&mut self, action: &AuthAction<'_>) {
+    pub(super) fn note(&mut self, action: &AuthAction<'_>, place: Option<&str>) {
+        self.note_intent(action, place);
         match *action {
             AuthAction::Insert { table_name } => self.of(table_name).has_inserts = true,
             AuthAction::Delete { table_name } => self.of(table_name).has_deletes = true,
@@ -41,6 +58,26 @@ impl Migrated {
             | AuthAction::DropTable { table_name } => self.of(table_name).is_reshaped = true,
             _ => {}
         }
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm, reason = "the library has many actions")]
+    fn note_intent(&mut self, action: &AuthAction<'_>, place: Option<&str>) {
+        let (name, intent) = match *action {
+            AuthAction::Insert { table_name } | AuthAction::Update { table_name, .. } => {
+                (table_name, Intent::Write)
+            }
+            AuthAction::Delete { table_name } if place.is_none() => (table_name, Intent::Delete),
+            AuthAction::Delete { table_name } => (table_name, Intent::DeleteInTrigger),
+            AuthAction::AlterTable { database_name: "main", table_name } => {
+                (table_name, Intent::Alter)
+            }
+            AuthAction::DropTable { table_name: name }
+            | AuthAction::DropVtable { table_name: name, .. }
+            | AuthAction::DropView { view_name: name } => (name, Intent::Drop),
+            _ => return,
+        };
+        let known = self.intents.entry(name.to_ascii_lowercase()).or_insert(intent);
+        *known = intent.max(*known);
     }
 
     pub(crate) fn of(&mut self, table: &str) -> &mut TableChanges {
