@@ -228,7 +228,8 @@ ODD_VALUES = [
 
 def table(name: str, metadata: sa.MetaData, columns: list[str]) -> sa.Table:
     key = sa.Column("id", sa.Integer, primary_key=True)
-    return sa.Table(name, metadata, key, *(sa.Column(it, COLUMNS[it].model) for it in columns))
+    others = (sa.Column(it, COLUMNS[it].model) for it in columns)
+    return sa.Table(name, metadata, key, *others, sqlite_autoincrement=True)
 
 
 MODELS, OTHERS = sa.MetaData(), sa.MetaData()
@@ -343,7 +344,10 @@ class Move:
         """`values` has pairs of an id and a value. `find` gets such pairs, and returns the ids that it finds."""
         if way == "csv" and column.name in UNTOLD_BY_CSV[column.table.name]:
             return set()
-        right = dict(self.source.execute(sa.select(column.table.c.id, column)).all())
+        # The padding of a `char(n)` is no part of its value, but CSV does not tell that type.
+        is_padded = isinstance(column.type, sa.CHAR) and way != "csv"
+        value = sa.cast(column, sa.Text) if is_padded else column
+        right = dict(self.source.execute(sa.select(column.table.c.id, value)).all())
         read = dict(values)
         wrong = {
             it for it in {*right, *read} if in_utc(right.get(it, ...)) != in_utc(read.get(it, ...))

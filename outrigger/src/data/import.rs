@@ -14,8 +14,9 @@ use crate::os::output::{eprint_line, succeed_with};
 use crate::os::sweeper;
 use crate::os::waiting::runtime;
 
-const TABLES: &str = "SELECT it.sql FROM sqlite_schema it JOIN pragma_table_list list USING (name) WHERE it.type = 'table' \
-                      AND list.schema = 'main' AND list.type <> 'shadow' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB 'outrigger_*'";
+const TABLES_AND_TRIGGERS: &str = "SELECT it.sql FROM sqlite_schema it JOIN pragma_table_list list USING (name) WHERE it.type = 'table' \
+                      AND list.schema = 'main' AND list.type <> 'shadow' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB 'outrigger_*' \
+                      UNION ALL SELECT sql FROM sqlite_schema WHERE type = 'trigger'";
 
 /// Arguments of `outrigger import`.
 #[derive(Args, Debug)]
@@ -38,7 +39,7 @@ pub(crate) fn import(
 ) -> Result<ExitCode> {
     let (source, work) = (cluster.find_as_caller()?, sweeper::private_directory("import")?);
     let creates: Vec<[String; 1]> =
-        runtime()?.block_on(async { select(&source.client(), TABLES).await })?;
+        runtime()?.block_on(async { select(&source.client(), TABLES_AND_TRIGGERS).await })?;
     let files = Files::open(files, creates.as_flattened(), choices, work.path());
     let files = files.map_err(|error| anyhow!("nothing was written: {error}"))?;
     files.notes.iter().for_each(|it| eprint_line(&format!("note: {it}")));

@@ -14,6 +14,7 @@ use super::csv::Csv;
 use super::database::Database;
 use super::json_lines::JsonLines;
 use super::text::Text;
+use super::triggers::{Trigger, check_searches};
 use super::{Sink, Slicer, SourceError, dump, fault, postgres, unreadable};
 use crate::tables::import::shape::{self, Shape};
 use crate::tables::sql::{Content, content_of, functions, has_word};
@@ -85,8 +86,8 @@ pub struct Files {
 }
 
 impl Files {
-    /// Reads the files once, and matches them with the tables that these statements of the cluster have made. A directory stands for
-    /// its CSV files, and `-` for standard input. `work` is a directory for temporary files.
+    /// Reads the files once, and matches them with the tables and triggers that these statements of the cluster have made. A
+    /// directory stands for its CSV files, and `-` for standard input. `work` is a directory for temporary files.
     ///
     /// # Errors
     /// A file cannot be read, or fits no table.
@@ -98,7 +99,14 @@ impl Files {
     ) -> Result<Self, SourceError> {
         let (schema, mut files) = (Connection::open_in_memory()?, Self::default());
         functions::add_pure(&schema)?;
-        creates.iter().try_for_each(|it| schema.execute(it, []).map(drop))?;
+        let mut triggers = Vec::new();
+        for create in creates {
+            match Trigger::read(create) {
+                Some(trigger) => triggers.push(trigger),
+                None => schema.execute(create, []).map(drop)?,
+            }
+        }
+
         for path in paths {
             if !path.is_dir() {
                 files.add(path, &schema, choices, work)?;
@@ -106,6 +114,9 @@ impl Files {
             }
             files_in(path)?.iter().try_for_each(|it| files.add(it, &schema, choices, work))?;
         }
+        let filled = files.parts().filter(|(_, rows)| *rows > 0).map(|(part, _)| &*part.table);
+        check_searches(&schema, &triggers, &filled.collect(), choices)?;
+
         let has_database =
             files.sources.iter().any(|it| matches!(it, Source::Database(_) | Source::Postgres(_)));
         if let Some(name) = choices.unmet() {

@@ -7,6 +7,7 @@
 //! | `postgres`, `arrays` | the output of `pg_dump`; arrays of PostgreSQL as JSON |
 //! | `csv`, `cells`, `json_lines`, `text` | CSV as spreadsheets save it; its numbers and dates; JSON lines; the encoding of all |
 //! | `targets`, `times` | what a column of the program takes; the spellings of times |
+//! | `triggers` | the searches that would be wrong, because an import fires no trigger |
 //! | `past` | the rows that `outrigger bring-back` takes from a past moment |
 
 #![allow(clippy::doc_markdown, reason = "PostgreSQL and SQLAlchemy are names, and no code")]
@@ -24,6 +25,7 @@ mod postgres;
 mod targets;
 mod text;
 mod times;
+mod triggers;
 
 use std::path::{Path, PathBuf};
 use std::{fmt, io};

@@ -248,7 +248,8 @@ impl Matcher<'_> {
                     .as_ref()
                     .and_then(|it| self.catalog.sequences.get_key_value(it));
                 let Some((sequence, &count)) = count.filter(|it| *it.1 > 0) else { continue };
-                let shape = if self.is_left_out(full) { None } else { self.target(full)? };
+                let is_wanted = !self.is_left_out(full) && !self.choices.leaves_out(sequence);
+                let shape = if is_wanted { self.target(full)? } else { None };
                 let Some(shape) = shape else {
                     followed.insert(sequence);
                     continue;
@@ -261,10 +262,15 @@ impl Matcher<'_> {
                 let mut own = blocks.iter_mut().filter(|it| it.part.table == shape.name);
                 if shape.reuses_ids() {
                     let last = own.map(|it| it.last_id).max().unwrap_or(0);
-                    self.notes.extend((last < count).then(|| format!(
-                        "{} will give out the ids after {last} again, but PostgreSQL has counted to {count}. To keep the count, declare the key AUTOINCREMENT, or give its model sqlite_autoincrement=True",
-                        shape.name
-                    )));
+                    // Without AUTOINCREMENT, SQLite has no place for a count.
+                    if last < count {
+                        return Err(SourceError::Refused(format!(
+                            "{} would give out the ids after {last} again, but PostgreSQL has counted to {count}. To keep the count, \
+                             declare the key AUTOINCREMENT, or give its model sqlite_autoincrement=True. \
+                             If nothing remembers those ids, add --without {sequence}",
+                            shape.name
+                        )));
+                    }
                 } else if let Some(Block { part, .. }) = own.next() {
                     part.counter = part.counter.max(Some(count));
                 } else {

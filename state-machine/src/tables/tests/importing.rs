@@ -41,7 +41,8 @@ impl Pair {
 
     fn open(&self, paths: &[PathBuf], flags: &[&str]) -> Result<Files, SourceError> {
         let select = "SELECT sql FROM sqlite_schema JOIN pragma_table_list it USING (name) \
-                      WHERE it.type <> 'shadow' AND name NOT GLOB 'outrigger_*' AND name NOT GLOB 'sqlite_*'";
+                      WHERE it.type <> 'shadow' AND name NOT GLOB 'outrigger_*' AND name NOT GLOB 'sqlite_*' \
+                      UNION ALL SELECT sql FROM sqlite_schema WHERE type = 'trigger'";
         let creates: Vec<[String; 1]> = serde_json::from_str(&self.rows(select)).unwrap();
         let choices = Flags::parse_from([&["import"], flags].concat()).choices;
         let work = tempfile::tempdir_in(&self.leader.directory).unwrap().keep();
@@ -80,6 +81,50 @@ impl Pair {
     fn import_csv(&mut self, table: &str, content: impl AsRef<[u8]>, flags: &[&str]) -> String {
         self.import(&[self.file(&format!("{table}.csv"), content)], flags)
     }
+}
+
+#[test]
+fn search_gets_no_row_that_its_triggers_keep_out() {
+    let fill = "INSERT INTO s (rowid, body) SELECT new.id, new.body";
+    let import = |content: &str, trigger: &str| {
+        let mut pair = Pair::with(&format!(
+            "CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT, public INTEGER);
+             CREATE VIEW shown AS SELECT * FROM posts WHERE public;
+             CREATE VIRTUAL TABLE s USING fts5(body, content = {content}, content_rowid = id);
+             CREATE TRIGGER learn AFTER {trigger}; END;
+             CREATE TRIGGER edit AFTER UPDATE ON posts WHEN new.body <> old.body BEGIN {fill}; END"
+        ));
+        let said = pair.import_csv("posts", "id,body,public\n1,tea,1\n2,tea,0\n", &[]);
+        (said.contains("content = THAT_VIEW"), pair.rows("SELECT rowid FROM s('tea')"))
+    };
+
+    let with_condition = format!("INSERT ON posts WHEN new.public BEGIN {fill}");
+    for trigger in [
+        &with_condition,
+        &format!("INSERT ON main.\"Posts\" BEGIN {fill} WHERE new.public"),
+        &format!("UPDATE OF public ON posts BEGIN {fill}"),
+    ] {
+        assert_eq!(import("posts", trigger), (true, "[]".to_owned()), "{trigger}");
+    }
+    assert_eq!(import("shown", &with_condition), (false, "[[1]]".to_owned()));
+    assert_eq!(
+        import("posts", &format!("INSERT ON posts BEGIN {fill}")),
+        (false, "[[1],[2]]".to_owned())
+    );
+}
+
+#[test]
+fn search_that_a_trigger_fills_stays_empty_only_on_request() {
+    let schema = "CREATE TABLE posts (body TEXT); CREATE TABLE other (body TEXT); CREATE VIRTUAL TABLE s USING fts5(body);
+                  CREATE TRIGGER learn AFTER INSERT ON posts BEGIN INSERT INTO s VALUES (new.body); END";
+    let (mut pair, rows) = (Pair::with(schema), "body\ntea\n");
+    assert_eq!(pair.import_csv("other", rows, &[]), "");
+    let said = pair.import_csv("posts", rows, &[]);
+    assert!(said.contains("Add --without s,"), "{said}");
+    assert_eq!(pair.import_csv("posts", rows, &["--without=s"]), "");
+
+    let mut pair = Pair::with(schema);
+    assert_eq!(pair.import(&[pair.file("posts.csv", rows), pair.file("s.csv", rows)], &[]), "");
 }
 
 #[test]

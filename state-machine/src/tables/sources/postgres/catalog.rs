@@ -133,6 +133,7 @@ impl Catalog {
         let is_array = tokens.iter().any(|it| it.is(&["["]))
             && tokens.first().is_some_and(|it| !it.is(&["("]));
         let has_zone = tokens.iter().any(|it| it.is(&["WITH"]));
+        let is_varying = tokens.iter().any(|it| it.is(&["VARYING"]));
         let (full, name) = take_name(&mut tokens).unwrap_or_default();
         let base = match &*full {
             "boolean" => Base::Boolean,
@@ -145,7 +146,8 @@ impl Catalog {
             "interval" => Base::Interval,
             "bytea" => Base::Bytes,
             "json" | "jsonb" => Base::Json,
-            "text" | "character" | "bpchar" | "name" | "uuid" | "ENUM" => Base::Text,
+            "character" | "bpchar" if !is_varying => Base::Padded,
+            "text" | "character" | "name" | "uuid" | "ENUM" => Base::Text,
             _ if name == "citext" => Base::Text,
             _ => Base::Other,
         };

@@ -22,6 +22,8 @@ pub(super) enum Base {
     Json,
     /// Also an enum or a UUID.
     Text,
+    /// `char(n)`. PostgreSQL ignores the spaces at its end, but SQLite would compare them.
+    Padded,
     /// SQLite has nothing like it, so only its text can be kept.
     Other,
 }
@@ -100,6 +102,7 @@ impl Base {
             Self::Time => json_text(&Times::Sqlite.clock(times::clock(text)?)),
             Self::Interval => json_text(&times::iso_duration(times::interval(text)?)),
             Self::Bytes => json_text(&BASE64_STANDARD.encode(bytes(text)?)),
+            Self::Padded => json_text(text.trim_end_matches(' ')),
             Self::Text | Self::Other => json_text(text),
         })
     }
@@ -114,7 +117,7 @@ impl Base {
             Self::Timestamp => "DATETIME",
             Self::Time => "TIME",
             Self::Bytes => "BLOB",
-            Self::Interval | Self::Json | Self::Text | Self::Other => "TEXT",
+            Self::Interval | Self::Json | Self::Text | Self::Padded | Self::Other => "TEXT",
         }
     }
 }
@@ -166,10 +169,12 @@ impl Type {
                 Cell::Text(times::iso_duration(interval()?))
             }
             (Base::Bytes, Kind::Bytes | Kind::Any) => Cell::Bytes(bytes(text).ok_or(Lost::Bytes)?),
-            (Base::Json | Base::Text, Kind::Json) | (Base::Json, Kind::Text | Kind::Any) => {
-                target.json(text)?
-            }
+            (Base::Json | Base::Text | Base::Padded, Kind::Json)
+            | (Base::Json, Kind::Text | Kind::Any) => target.json(text)?,
             (Base::Text | Base::Other, Kind::Hex | Kind::Text | Kind::Any) => target.text(text)?,
+            (Base::Padded, Kind::Hex | Kind::Text | Kind::Any) => {
+                target.text(text.trim_end_matches(' '))?
+            }
             _ => return Err(Lost::Type(self.name.clone(), self.base.fitting_column())),
         })
     }

@@ -68,6 +68,31 @@ fn dump_fills_the_table_of_its_partitions_and_keeps_its_sequences() {
 }
 
 #[test]
+fn table_that_would_give_out_ids_again_is_filled_only_on_request() {
+    let mut pair = Pair::with(&TABLES.replacen(" AUTOINCREMENT", "", 1));
+    let files = [pair.file("dump", dump(COPY))];
+    let said = pair.import(&files, &[]);
+    assert!(said.contains("after 2 again") && said.ends_with("--without public.Ids"), "{said}");
+    assert_eq!(pair.import(&files, &["--without=public.Ids"]), "");
+
+    pair.write("DELETE FROM orders");
+    assert_eq!(
+        pair.import(&[pair.file("dump", dump(COPY).replace(", 50, true", ", 2, true"))], &[]),
+        ""
+    );
+}
+
+#[test]
+fn only_a_text_of_fixed_length_loses_the_spaces_at_its_end() {
+    let mut pair = Pair::with(&format!("{TABLES}; CREATE TABLE codes (a TEXT, b TEXT, c TEXT)"));
+    let codes =
+        "CREATE TABLE public.codes (a character(4), b character varying(4), c character(3)[]);
+                 INSERT INTO public.codes VALUES (' DE ', 'DE ', '{\"DE \"}');\n";
+    assert_eq!(pair.import(&[pair.file("dump", dump(codes))], &[]), "");
+    assert_eq!(pair.rows("SELECT * FROM codes"), json!([[" DE", "DE ", r#"["DE"]"#]]).to_string());
+}
+
+#[test]
 fn import_names_the_triggers_and_the_rules_of_sequences_that_it_leaves_behind() {
     let pair = Pair::with(&format!("{TABLES}; {MODEL}"));
     let notes = |content: String, flags| {
