@@ -138,6 +138,17 @@ def test_exception_stops_the_workflow_until_the_next_version(shop_with: Any) -> 
     assert (shop.done, shop.end) == (["a", "reserve"], ("done", None))
 
 
+def test_query_does_not_get_the_text_of_a_failure() -> None:
+    query = "@app.query\ndef why(db: Reader) -> str | None: return db.workflow('order/7').error"
+    names = version("{}['4111-1111']", query)
+    with Shop(names["app"]) as shop:
+        with pytest.raises(KeyError):
+            shop.do("tx.start(checkout, 7, id='order/7')")
+        assert "4111-1111" in shop.workflow("order/7").error
+        told = shop.query(names["why"])
+        assert "outrigger workflows show" in told and "4111" not in told
+
+
 def test_forgotten_await_stops_the_workflow_before_the_next_step(shop_with: Any) -> None:
     shop = shop_with("flow.call(reserve, order)\nawait flow.effect(charge, order)")
     with pytest.raises(TypeError, match="not awaited"):

@@ -5,6 +5,7 @@ fires the timers that would be due. Each effect waits until `finish` writes its 
 """
 
 import contextlib
+import dataclasses
 import functools
 import importlib
 import json
@@ -144,7 +145,13 @@ class Node:
         return Reader(ask, 0).sql(statement, *values)
 
     def workflow(self, id: str) -> Workflow | None:
-        return self.query(describe_workflow, id)
+        found = self.query(describe_workflow, id)
+        if found is None or found.state != "failed":
+            return found
+
+        # A query does not get the text of a failure, but a sandbox tells it.
+        [(error,)] = self.sql("SELECT error FROM outrigger_workflows WHERE id = ?", id)
+        return dataclasses.replace(found, error=error)
 
     @property
     def effects(self) -> list[Effect]:

@@ -174,7 +174,8 @@ impl Simulation<'_> {
                 Ok(CommandResult::Skipped)
             }
             Order::Workflow(id) => {
-                let found = workflows::describe(&self.tables.sql, &id).map_err(failed)?;
+                let found =
+                    workflows::describe_with_failure(&self.tables.sql, &id).map_err(failed)?;
                 Ok(found.map_or(CommandResult::Skipped, |it| CommandResult::Done(it.into())))
             }
             Order::Submit(command) => self.apply(Entry::with_command(command)),

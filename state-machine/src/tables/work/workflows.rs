@@ -114,14 +114,30 @@ pub(crate) fn state(sql: &Sql, id: &str) -> Result<Option<(State, String)>> {
     }))
 }
 
-/// Returns what a program learns about a workflow, as JSON.
+/// Returns what a program learns about a workflow, as JSON. Its queries pass that on to clients, so it lacks the text of a failure,
+/// which can quote any secret of a step.
 pub(crate) fn describe(sql: &Sql, id: &str) -> Result<Option<String>> {
+    description(sql, id, Some("it has failed. `outrigger workflows show` tells an operator why"))
+}
+
+/// Like [`describe`], for an operator or a test.
+pub(crate) fn describe_with_failure(sql: &Sql, id: &str) -> Result<Option<String>> {
+    description(sql, id, None)
+}
+
+fn description(sql: &Sql, id: &str, in_place_of_failure: Option<&str>) -> Result<Option<String>> {
     if !sql.finds_workflows()? {
         return Ok(None);
     }
     let read = |row: &Row<'_>| {
         let text = |column| row.get::<_, Option<String>>(column);
-        let mut others = json!({ "id": id, "name": text("name")?, "state": text("state")?, "error": text("error")? });
+        // The error of a workflow that has not ended is a failure, also after an operator has parked the workflow.
+        let has_ended = row.get::<_, Option<i64>>("ended_ms")?.is_some();
+        let substitute = in_place_of_failure.filter(|_| !has_ended);
+        let error = text("error")?.map(|error| substitute.map_or(error, str::to_owned));
+
+        let mut others =
+            json!({ "id": id, "name": text("name")?, "state": text("state")?, "error": error });
         if newer(row, CANCELLED_TOO_LATE)? == Some(true) {
             others["cancelled_too_late"] = json!(true);
         }

@@ -86,7 +86,7 @@ impl<M: RunMode> Step<'_, M> {
         }
         self.wake_workflows()?;
         *self.plans = Plans { wake_at_ms: work::next_due(&self.tables.sql)?, have_changed: true };
-        let after = workflows::describe(&self.tables.sql, id)?;
+        let after = workflows::describe_with_failure(&self.tables.sql, id)?;
         let after: serde_json::Value =
             after.and_then(|it| serde_json::from_str(&it).ok()).unwrap_or_default();
         Ok(CommandResult::Done(
