@@ -108,6 +108,10 @@ def approve(tx: Transaction, by: str) -> None:
     tx.send("review", Approval(by))
 
 @app.query
+def own_clock(db: Reader) -> int:
+    return int(time.time())
+
+@app.query
 def progress(db: Reader) -> str:
     found = db.workflow("review")
     return f"{found.state} {found.result}" if found else "none"
@@ -562,7 +566,8 @@ def main() -> None:
     with begin(parser, "live") as run:
         live = Live(run)
         idle = [Watcher([node], "count?table=idle") for node in live.nodes]
-        with live.watching(*idle):
+        own_clock = Watcher(live.nodes[:1], "own_clock")
+        with live.watching(own_clock, *idle):
             await_value(idle, 0)
             run.say("failures, workflows, the time, tokens and a slow call, side by side")
             with ThreadPoolExecutor() as pool:
@@ -578,6 +583,7 @@ def main() -> None:
                 step(live)
             until(f"{IDLE_S} idle seconds", lambda: all(time.monotonic() > it.events[0].at + IDLE_S for it in idle))
             await_value(idle, live.add("idle"))
+            until("a query that reads the program's clock has run again", lambda: len(own_clock.events) > 1)
         if any(not it.has_one_stream or len(it.events) != 2 or it.heartbeats < 2 for it in idle):
             fail(f"an idle watch should stay open, with heartbeats: {[(it.statuses, it.heartbeats) for it in idle]}")
         run.say(f"idle watches stayed open for {idle[0].events[1].at - idle[0].events[0].at:.0f} s")

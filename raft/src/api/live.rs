@@ -31,6 +31,8 @@ use crate::pipeline::digest_commits::CommitsStatus;
 const RUN_INTERVAL: Duration = Duration::from_millis(20);
 /// A query that has read the time, or has failed, runs again after this time.
 const TIMED_INTERVAL: Duration = Duration::from_secs(1);
+/// Any other query runs again after this time, because the node cannot see whether a program has read its own clock.
+const UNTIMED_INTERVAL: Duration = Duration::from_secs(30);
 /// A little more than the tables give a query.
 const RUN_LIMIT: Duration = Duration::from_secs(35);
 /// Watched queries get half of the processes that answer queries by default.
@@ -101,7 +103,7 @@ struct Turns {
 struct Pace {
     /// How long it has run. It rests as long.
     took: Duration,
-    /// Whether its answer can change without a write.
+    /// Whether its answer is known to change without a write.
     is_timed: bool,
 }
 
@@ -267,11 +269,8 @@ impl LiveQueries {
                     watched.wake.notified().await;
                 }
             };
-            if is_timed {
-                drop(timeout_at((began + TIMED_INTERVAL).into(), is_outdated).await);
-            } else {
-                is_outdated.await;
-            }
+            let interval = if is_timed { TIMED_INTERVAL } else { UNTIMED_INTERVAL };
+            drop(timeout_at((began + interval).into(), is_outdated).await);
         }
     }
 
