@@ -121,6 +121,26 @@ fn only_copy_waits_until_the_change_is_undone_or_accepted() {
     }
 }
 
+#[test]
+fn command_that_was_applied_before_a_restart_is_not_quarantined() {
+    let Some(cluster) = start("1") else { return };
+    let log = cluster.client(&["log"]);
+    let line = log.lines().find(|line| line.ends_with("invoice")).unwrap();
+    let entry = line.split(' ').next().unwrap();
+
+    // With this package, the replay of the command ends the program.
+    cluster.crash();
+    let package = "import os\ndef __getattr__(name): return os._exit(1) if name == 'VAT' else object().missing";
+    fs::write(cluster.path("lib/node1/site-packages/tax.py"), package).unwrap();
+    cluster.fails_to_start(&[], "");
+    cluster.until_told(&["status"], &format!("Entry {entry} breaks the program"));
+    cluster.refuses(&["quarantine", entry], "it was applied before");
+
+    install(&cluster, &[1], 19);
+    crash_program(&cluster, 1);
+    cluster.until_told(&["query", "invoice"], "119");
+}
+
 /// Found by trying it as a new user would.
 #[test]
 fn changed_package_cannot_rewrite_what_a_timer_has_done() {

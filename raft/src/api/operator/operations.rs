@@ -206,6 +206,10 @@ impl OperatorServer {
         if index <= applied {
             return refused("the state machine of the leader has applied it".to_owned());
         }
+        if Index(index) <= self.shared.commits.borrow().highest_marked {
+            let reason = "the log shows that it was applied before, so its client may have the answer. Fix the program";
+            return refused(reason.to_owned());
+        }
         let body = Command::quarantine_body(Index(index));
         let Index(quarantined_at) = self.server.write_entry(due, Kind::Quarantine, body).await?;
         Ok(OperationOutcome::Quarantined { index, quarantined_at })

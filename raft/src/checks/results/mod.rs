@@ -54,6 +54,8 @@ pub(crate) struct Results {
     inherited: Option<Index>,
     /// Term of the last mark, and the checksum of its leader's surroundings.
     last_mark: Option<(Term, u32)>,
+    /// The last entry that a mark covers. A leader has applied it, or has skipped it.
+    pub(crate) highest_marked: Index,
     unmarked: VecDeque<Unmarked>,
     /// Marks whose results are still to come. There is at most one for each queued entry, and one more.
     expected: VecDeque<ResultMark>,
@@ -279,6 +281,7 @@ impl Results {
         let is_awaited = (is_fed || copy.last_given > awaited) && copy.applied.index < mark.last;
         let unseen = self.first_unseen(view, id.index, &mark, is_new);
         self.last_mark = Some((id.term, mark.surroundings));
+        self.highest_marked = self.highest_marked.max(mark.last);
         if let Some(entry) = unseen {
             self.suspect(self.new_suspect(entry, mark.seen, Cause::Unprovable));
         }

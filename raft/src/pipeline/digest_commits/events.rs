@@ -265,6 +265,8 @@ pub struct CommitsStatus {
     pub poison: Option<Index>,
     /// Highest entry that a state machine has applied since the start of this process.
     pub highest_applied: Index,
+    /// Highest entry whose result the log records. Unlike `highest_applied`, it is known again after a restart.
+    pub highest_marked: Index,
     /// Type of the cluster's state machine; empty until it is recorded.
     pub cluster_machine: Arc<str>,
     /// Versions of the program.

@@ -419,6 +419,7 @@ impl DigestCommits {
             poison: self.poison(),
             stall: self.stall(),
             highest_applied: self.highest_applied,
+            highest_marked: self.checks.results.highest_marked,
             cluster_machine: Arc::clone(self.sessions.machine()),
             versions: self.versions(),
             level: self.sessions.level(),
