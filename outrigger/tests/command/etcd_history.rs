@@ -36,9 +36,12 @@ fn history_counts_towards_the_quota_until_it_is_compacted() {
     put(&cluster, 1, "a", "");
     let large = "x".repeat(1_000_000);
     wait_until("one key fills it", || ask(&cluster, 1, "PUT /v1/kv/a", &[], &large).status == 507);
+    let alarms = || call(&cluster, 1, "maintenance/alarm", &json!({}))["alarms"].clone();
+    wait_until("the alarm is listed", || alarms()[0]["alarm"] == "NOSPACE");
     let revision = history(&cluster)["revision"].clone();
     call(&cluster, 1, "kv/compaction", &json!({"revision": revision}));
     wait_until("there is room", || ask(&cluster, 1, "PUT /v1/kv/a", &[], "1").status == 204);
+    wait_until("the alarm has ended", || alarms().is_null());
 }
 
 #[test]

@@ -8,6 +8,7 @@ use crate::etcd::schema::{enums, messages};
 enums! {
     Filter { NoPut = 0 "NOPUT", NoDelete = 1 "NODELETE" }
     AlarmAction { Get = 0 "GET", Activate = 1 "ACTIVATE", Deactivate = 2 "DEACTIVATE" }
+    AlarmType { None = 0 "NONE", NoSpace = 1 "NOSPACE" }
 }
 
 messages! {
@@ -79,6 +80,14 @@ messages! {
     }
     AlarmRequest {
         1 action: i32 [enumeration = "AlarmAction"] in AlarmAction,
+    }
+    AlarmMember {
+        1 member_id as "memberID": u64 [uint64],
+        2 alarm: i32 [enumeration = "AlarmType"] in AlarmType,
+    }
+    AlarmResponse {
+        1 header: Option<ResponseHeader> [message, optional],
+        2 alarms: Vec<AlarmMember> [message, repeated],
     }
     HashRequest {
         1 revision: i64 [int64],

@@ -3,8 +3,8 @@
 use protocol::client::operation::{Operate, Operation, OperationError, OperationOutcome};
 use protocol::compat;
 use protocol::etcd::messages::{
-    AlarmAction, AlarmRequest, Done, Empty, Member, MemberListRequest, MemberListResponse,
-    MoveLeaderRequest, StatusResponse,
+    AlarmAction, AlarmMember, AlarmRequest, AlarmResponse, AlarmType, Done, Empty, Member,
+    MemberListRequest, MemberListResponse, MoveLeaderRequest, StatusResponse,
 };
 use protocol::token::Role;
 use tarpc::context::Context;
@@ -70,16 +70,29 @@ pub(super) async fn status(caller: &Caller, _: Empty) -> Result<StatusResponse, 
     })
 }
 
-/// There is never an alarm.
-pub(super) async fn alarm(caller: &Caller, request: AlarmRequest) -> Result<Done, Status> {
+/// The only alarm is NOSPACE. It lasts as long as writes are refused for lack of room, so nobody can raise or disarm it.
+pub(super) async fn alarm(caller: &Caller, request: AlarmRequest) -> Result<AlarmResponse, Status> {
     if request.action() == AlarmAction::Activate {
-        return Err(Status::unimplemented("Outrigger has no alarms: see `outrigger status --all`"));
+        return Err(Status::unimplemented(
+            "Outrigger raises its alarm by itself: see `outrigger status --all`",
+        ));
     }
     // `etcdctl endpoint health` asks for the alarms. A monitor may not ask the store.
-    if caller.server().is_monitor() {
-        return Ok(Done { header: caller.header(caller.told_revision()) });
-    }
-    Ok(Done { header: caller.header(caller.revision(Source::Leader).await?) })
+    let revision = if caller.server().is_monitor() {
+        caller.told_revision()
+    } else {
+        caller.revision(Source::Leader).await?
+    };
+
+    // The answer to `Deactivate` lists the alarms that have ended.
+    let no_room = caller.operator().readiness().await.ok_or_else(stopping)?.condition.no_room;
+    let is_listed = no_room.is_some() && request.action() == AlarmAction::Get;
+    let alarm =
+        AlarmMember { member_id: caller.shared().node.id.0, alarm: AlarmType::NoSpace.into() };
+    Ok(AlarmResponse {
+        header: caller.header(revision),
+        alarms: is_listed.then_some(alarm).into_iter().collect(),
+    })
 }
 
 /// The store frees its space by itself.
