@@ -19,7 +19,7 @@ use super::output::Report;
 use super::quoting::quoted;
 use super::read::read;
 use crate::kv::encode;
-use crate::{Answer, CasResult, Client, DEFAULT_LIST_PAIRS, Error, MAX_LIST_PAIRS, Range, Receipt};
+use crate::{Answer, CasResult, Client, Error, List, MAX_LIST_PAIRS, Range, Receipt};
 
 /// A command as the user typed it.
 #[derive(Debug)]
@@ -29,6 +29,8 @@ pub(crate) struct KvCommand {
     pub(crate) words: Vec<OsString>,
     /// Only for PUT.
     pub(crate) ttl: Option<Duration>,
+    /// Only for LIST: the user wants one page.
+    has_limit: bool,
 }
 
 #[derive(Args)]
@@ -36,10 +38,10 @@ struct RangeArguments {
     /// All keys if empty
     #[arg(default_value = "")]
     prefix: OsString,
-    /// Maximum number of keys, 1 to 10000; an answer also ends at 1 MiB. The output says if there
-    /// are more
-    #[arg(long, value_name = "N", default_value_t = DEFAULT_LIST_PAIRS, value_parser = value_parser!(u32).range(1..=i64::from(MAX_LIST_PAIRS)))]
-    limit: u32,
+    /// Print only one page of up to N keys, 1 to 10000; a page also ends at 1 MiB. The output says if
+    /// there are more [default: all keys]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(MAX_LIST_PAIRS)))]
+    limit: Option<u32>,
     /// Print only keys after this one; use the last key of the previous answer
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     after: OsString,
@@ -124,6 +126,7 @@ impl FromArgMatches for KvCommand {
             key.map_err(|text| clap::Error::raw(ErrorKind::InvalidValue, text))
         };
         let mut words: Vec<OsString> = Vec::new();
+        let mut has_limit = false;
         let command = verb.command::<clap::Error>(|slot| {
             match slot {
                 Slot::Key(key) => *key = key_of(given.get_one("key").cloned().unwrap_or_default())?,
@@ -140,6 +143,8 @@ impl FromArgMatches for KvCommand {
                 Slot::Range(range) => {
                     let RangeArguments { prefix, limit, after, keys_only } =
                         RangeArguments::from_arg_matches(given)?;
+                    has_limit = limit.is_some();
+                    let limit = limit.unwrap_or(MAX_LIST_PAIRS);
                     *range =
                         Range { prefix: key_of(prefix)?, after: key_of(after)?, limit, keys_only };
                 }
@@ -148,7 +153,7 @@ impl FromArgMatches for KvCommand {
             Ok(())
         })?;
         let ttl = given.try_get_one("ttl").ok().flatten().copied();
-        Ok(Self { command, words, ttl })
+        Ok(Self { command, words, ttl, has_limit })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -159,14 +164,20 @@ impl FromArgMatches for KvCommand {
 impl KvCommand {
     /// Sends the command, and reports its answer.
     pub(super) async fn run(self, client: &Client, common: &Common) -> Result<Report, CliError> {
-        let Self { command, words, ttl } = self;
+        let Self { command, words, ttl, has_limit } = self;
         let (verb, key) = (command.verb(), command.key());
         let mut json = with_bytes(json!({}), "key", Some(key));
         if verb.is_query {
             let query = encode(&command).map_err(Error::from)?;
             let (Answer { read_index, result }, json) = read(client, common, true, query).await?;
-            if matches!(command, Command::List(_)) {
-                return Ok(Report::of_list(&decode_list(&result)?, json, common.key_hex));
+            if let Command::List(range) = &command {
+                let page = decode_list(&result)?;
+                let list = if has_limit {
+                    page
+                } else {
+                    with_later_pages(client, common, range, page).await?
+                };
+                return Ok(Report::of_list(&list, json, common.key_hex));
             }
             let json = verb.reply.add_to(with_bytes(json, "key", Some(key)), Some(&result))?;
             Ok(Report::new(text_of(&command, &result, read_index)?, json))
@@ -206,6 +217,27 @@ impl KvCommand {
             Ok(Report::of_write(&receipt, text, with_bytes(json, "value", Some(command.value()))))
         }
     }
+}
+
+/// Each page is a read of its own, so the pages together are no single moment.
+async fn with_later_pages(
+    client: &Client,
+    common: &Common,
+    range: &Range,
+    mut list: List,
+) -> Result<List, CliError> {
+    while list.more
+        && let Some(last) = list.pairs.last()
+    {
+        let next = Command::List(Range { after: last.key.clone(), ..range.clone() });
+        let query = encode(&next).map_err(Error::from)?;
+        let (Answer { result, .. }, _) = read(client, common, true, query).await?;
+
+        let page = decode_list(&result)?;
+        list.pairs.extend(page.pairs);
+        list.more = page.more;
+    }
+    Ok(list)
 }
 
 fn text_of(command: &Command, answer: &Bytes, read_index: u64) -> Result<Bytes, CliError> {

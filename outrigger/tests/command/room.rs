@@ -18,6 +18,11 @@ fn quota_warns_then_refuses_writes_but_no_read_or_delete_and_ends_by_itself() {
 
     wait_until("it says so", || status().contains("WRITES FAIL: no room for writes: on node"));
     wait_until("the node is not ready", || get("/readyz") == 503);
+    // The two values do not fit into one answer.
+    let listed = cluster.client(&["list"]);
+    let starts: Vec<_> = listed.lines().map(|line| &line[..5]).collect();
+    assert_eq!(starts, ["a = x", "b = x"]);
+
     let refused = put("c", 1);
     assert!(refused.status == 507 && refused.body.contains(r#""outcome":"refused""#));
     assert_eq!([get("/v1/kv/a"), get("/v1/kv/c"), get("/readyz?exclude=room")], [200, 404, 200]);
