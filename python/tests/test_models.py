@@ -315,9 +315,9 @@ def test_check_shows_the_warning_of_a_command_once(tmp_path: Path) -> None:
 
         @app.command
         def clear(tx):
-            tx.sql("DELETE FROM t WHERE CAST(day AS DATE)")
+            tx.sql("DELETE FROM t WHERE day = $1::text", "monday")
 
         app.run()""")
     (tmp_path / "commands").write_text("clear\nclear")
     told = subprocess.check_output(["outrigger", "check", "--commands=commands", "--", sys.executable, "app.py"], cwd=tmp_path, text=True)
-    assert told.count("CAST to a type") == 1, told
+    assert told.count("a cast of a parameter") == 1, told

@@ -48,6 +48,10 @@ class Casts:
             return self._within_bits(it, found, bits_of(self._kinds, type_))
         if target is Kind.DECIMAL and stored.precision is not None:
             return guards.within_digits(found, stored.precision - (stored.scale or 0))
+        if target in (Kind.BOOLEAN, Kind.UUID) and found is None:
+            # The node refuses a CAST to these types, because it makes a number of any text.
+            is_same = self._kinds.of(it) is target
+            return Sql("({})", it if is_same else guards.readable(it, target))
         if target is not Kind.TEXT:
             return found
 
