@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import signal
 import subprocess
 import time
@@ -232,9 +233,9 @@ def test_dry_run_meets_earlier_data_and_names_what_it_has_not_tried(tmp_path: Pa
     it = Billing(tmp_path)
     with it.running():
         it.write(('return "old"', 'return "new"'))
-        assert "Runs that reached their end: none" in it.outrigger("upgrade", "--dry-run")
+        assert "yes, in" not in it.outrigger("upgrade", "--dry-run")
         it.call("order", number=1)
-        assert "the workflow fulfil." in it.outrigger("upgrade", "--dry-run")
+        assert re.search("fulfil +workflow +not to its end", it.outrigger("upgrade", "--dry-run"))
         it.call("go", number=1)
         it.shows(STATES, "done")
         it.outrigger("snapshot")
@@ -242,7 +243,7 @@ def test_dry_run_meets_earlier_data_and_names_what_it_has_not_tried(tmp_path: Pa
         for _ in range(3):
             said = it.outrigger("upgrade", "--dry-run")
             assert "1 entry plans other effects" in said
-            assert "the commands pay, plan" in said
+            assert re.findall(r"(\w+) +command +no:", said) == ["pay", "plan"]
         it.write(("def go(", "def proceed("))
         assert "It refuses each call of go" in it.outrigger("upgrade", code=1)
         slow = "CREATE TABLE more AS WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500000) SELECT max(i) AS i FROM n"
@@ -255,4 +256,4 @@ def test_dry_run_meets_earlier_data_and_names_what_it_has_not_tried(tmp_path: Pa
         assert "no such table: ntoes" in it.outrigger("upgrade", code=1)
         it.outrigger("purge")
         it.write(('return "old"', 'return "new"'))
-        assert "Not tried: the commands go, note" in it.outrigger("upgrade")
+        assert re.search("go +command +no:.*\nnote +command +no:", it.outrigger("upgrade"))

@@ -2,8 +2,8 @@
 
 The right answer comes from two sandboxes, in which the old and the changed program each live through
 the history of the node. A change is harmful if, after any event, an answer, a row, a timer, an effect,
-a workflow, a message or a schedule differs. `--strict` must stop at each harmful change, and the dry
-run must show nothing for any other change, although the program uses random ids and the clock.
+a workflow, a message or a schedule differs. The dry run must stop at each harmful change, and
+must show nothing for any other change, although the program uses random ids and the clock.
 
 The covering changes are one of each kind, and one in each kind of function. A seed draws one harmful
 change for 50 of `JUDGE_INPUTS`, and one harmless change for 250. The long form:
@@ -95,6 +95,7 @@ DIFFERENCES = [
     r"other workflows \w+",
     r"other messages \w+",
     r"The schedule \w+ has the rule",
+    r"The schedule \w+ is removed",
 ]
 STRICT_OBJECTION = "does other things"
 KEY_OBJECTION = "another key"
@@ -277,19 +278,16 @@ class Judge:
             )
 
     def judged(self, change: Change, is_harmful: bool) -> Judged:
-        # A key must stop an upgrade without the flag, too.
+        # A cluster of `dev` stops at a difference only with this flag. A key must stop it without the flag, too.
         flags = [] if is_harmful and change.kind in KINDS_OF_KEYS else ["--strict"]
         tried = self.node.upgrade(change, "--dry-run", *flags)
         return Judged(change, is_harmful, verdict(change, tried), tried.stdout)
 
     def judged_harmless(self, change: Change) -> Judged:
-        """A removed schedule does change what happens, but the manual says that it is no objection."""
+        """A removed schedule is among these changes, although it does change what happens."""
         is_removal = change.kind.startswith("removed schedule")
         assert is_removal or not self.is_harmful(change), change
-
-        judged = self.judged(change, is_harmful=False)
-        is_unnamed = is_removal and judged.is_right and "schedule add_interest" not in judged.said
-        return judged._replace(verdict="not named") if is_unnamed else judged
+        return self.judged(change, is_harmful=is_removal)
 
 
 @pytest.fixture(scope="module")

@@ -264,10 +264,8 @@ def verdict(change: Change, tried: subprocess.CompletedProcess[str]) -> str:
     assert tried.returncode in (0, 1), tried
     if tried.returncode:
         return "refused"
-    line = re.search(r"Not tried: (.*?)\.", tried.stdout + tried.stderr, re.DOTALL)
-    untried = {it.removeprefix("new_") for it in re.findall(r"\w+", line[1] if line else "")}
-    ended = re.search(r"Runs that reached their end: (.*)", tried.stdout + tried.stderr)
-    untried -= {it.removeprefix("new_") for it in re.findall(r"\w+", ended[1] if ended else "")}
+    rows = re.findall(r"(?m)^(?:new_)?(\w+) +(?:command|query|timer|outcome|effect|workflow) +(\w+)", tried.stdout)
+    untried = {name for name, _ in rows} - {name for name, word in rows if word == "yes"}
     return "named" if untried >= change.functions.keys() else "passed"
 
 
@@ -354,7 +352,7 @@ def test_no_harmful_change_passes_in_silence(tmp_path: Path) -> None:
     print_counts("upgrades", Counter(it.summary for it in judged))
 
     wrong = [it for it in judged if it.is_wrong]
-    # The line "Not tried" names each effect, so it would excuse any change of an effect.
+    # The table names each effect as not compared, so it would excuse any change of an effect.
     wrong += [
         it
         for it in covered

@@ -136,7 +136,7 @@ pub(super) async fn run(
     let (mut states, mut waiting) = (None, None);
     if comparison.failure.is_none() && comparison.gaps.is_empty() {
         states = compare_states(&pair.trials, &history).await;
-        waiting = Some(Box::pin(pair.try_waiting(terms.limit)).await.0);
+        waiting = Some(Box::pin(pair.try_waiting(terms.limit)).await);
     }
     let trials = Box::pin(comparison.run_earlier(change, node, pair.trials, history)).await?;
     print(&comparison.to_string());
@@ -145,6 +145,7 @@ pub(super) async fn run(
         Some(objection) if !terms.is_forced => return Err(objection),
         objection => objection,
     };
+    let has_difference = comparison.differences.different > 0 || states.is_some();
     print(&states.filter(|_| comparison.differences.different == 0).unwrap_or_default());
     // These trials have not come to the present state, which has the work that waits.
     if waiting.is_none()
@@ -156,14 +157,15 @@ pub(super) async fn run(
         match Box::pin(load_both(change, node, &now)).await {
             Ok((Ok(old), new)) => {
                 let pair = Pair::after(&now, [old, new]);
-                waiting = Some(Box::pin(pair.try_waiting(terms.limit)).await.0);
+                waiting = Some(Box::pin(pair.try_waiting(terms.limit)).await);
             }
             Ok((Err(_), _)) => {}
             Err(fault) => return Err(objection.unwrap_or(fault)),
         }
     }
-    print(waiting.as_deref().unwrap_or(waiting::NOT_TRIED));
-    objection.map_or(terms.admit(comparison.differences.different > 0), Err)
+    print(waiting.as_ref().map_or(waiting::NOT_TRIED, |report| &report.text));
+    let has_difference = has_difference || waiting.is_some_and(|report| report.has_difference);
+    objection.map_or(terms.admit(has_difference), Err)
 }
 
 /// What the cluster's version has had, too, is no news.
@@ -316,9 +318,11 @@ async fn apply_with_both(
 
 /// A version that misreads the state can still give a few commands the same answers.
 async fn compare_states([old, new]: &[Trial; 2], history: &History) -> Option<String> {
-    let (old, new) = tokio::join!(old.query(history.time_ms), new.query(history.time_ms));
-    (matches!(old, Ok(CommandResult::Done(_))) && !are_equal(&old, &new)).then(|| {
-        let both = side_by_side(&old, &new);
+    let (first, new) = tokio::join!(old.query(history.time_ms), new.query(history.time_ms));
+    // Unlike a command, a query may read the clock.
+    let is_steady = are_equal(&first, &old.query(history.time_ms).await);
+    (is_steady && matches!(first, Ok(CommandResult::Done(_))) && !are_equal(&first, &new)).then(|| {
+        let both = side_by_side(&first, &new);
         format!("An empty query differs. Check that the new version understands the state. The state of \
              the cluster stays that of the old one.\n{both}")
     })
@@ -362,7 +366,7 @@ impl Comparison {
                         (next..).zip(batch).zip(old.into_iter().zip(new))
                     {
                         if entry.header.kind == EntryKind::Command {
-                            self.differences.add(index, &entry.command, [old.clone(), old], new);
+                            self.differences.add(index, &entry.command, &[old], new);
                         }
                     }
                 }

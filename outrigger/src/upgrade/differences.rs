@@ -57,16 +57,17 @@ enum Field {
 }
 
 impl Differences {
-    /// Takes two answers of the old version. Where they differ, the new version may answer anything.
+    /// Takes one or more answers of the old version. Where they differ, the new version may answer anything.
     pub(super) fn add(
         &mut self,
         index: u64,
         command: &[u8],
-        [old, again]: [CommandResult; 2],
+        old: &[CommandResult],
         new: CommandResult,
     ) {
         self.compared += 1;
-        let Some(quiet) = without_noise(&old, &again, &new) else { return };
+        let Some(quiet) = without_noise(old, &new) else { return };
+        let old = old[0].clone();
         self.different += 1;
         let Changes { fields, paths } = Changes::between(&old, &quiet);
         let mut are_fields_all = paths.is_empty() && !fields.is_empty();
@@ -157,8 +158,15 @@ impl fmt::Display for Differences {
     }
 }
 
-/// Returns `new`, with the values of `old` where `again` has others. `None` if that is the answer `old`.
-pub(super) fn without_noise(
+/// Returns `new`, with the values of the first `old` answer where another one has others. `None` if that is the first answer.
+pub(super) fn without_noise(old: &[CommandResult], new: &CommandResult) -> Option<CommandResult> {
+    if old.contains(new) {
+        return None;
+    }
+    old.iter().try_fold(new.clone(), |new, again| without_noise_of(&old[0], again, &new))
+}
+
+fn without_noise_of(
     old: &CommandResult,
     again: &CommandResult,
     new: &CommandResult,
@@ -328,15 +336,15 @@ mod tests {
     fn new_field_hides_no_other_difference() {
         let done = |text: &'static str| CommandResult::Done(text.into());
         let (mut differences, old) = (Differences::default(), || done(r#"{"a":[{"sum":9}]}"#));
-        differences.add(1, b"buy 1", [old(), old()], old());
+        differences.add(1, b"buy 1", &[old()], old());
         for index in 2..9 {
-            differences.add(index, b"buy 2", [old(), old()], done(r#"{"a":[{"sum":9,"vat":1}]}"#));
+            differences.add(index, b"buy 2", &[old()], done(r#"{"a":[{"sum":9,"vat":1}]}"#));
         }
         for index in [10, 9] {
-            differences.add(index, b"buy 3", [old(), old()], done(r#"{"a":[{"sum":8,"vat":1}]}"#));
+            differences.add(index, b"buy 3", &[old()], done(r#"{"a":[{"sum":8,"vat":1}]}"#));
         }
-        differences.add(11, b"buy 4", [old(), old()], CommandResult::Refused("no".into()));
-        differences.add(12, b"buy 5", [old(), old()], done("{}"));
+        differences.add(11, b"buy 4", &[old()], CommandResult::Refused("no".into()));
+        differences.add(12, b"buy 5", &[old()], done("{}"));
         let expected = r#"Compared 12 commands: 11 answers differ, 8 of them only by new or lost fields.
   entry 11: buy 4
     old: {"a":[{"sum":9}]}
@@ -363,7 +371,7 @@ mod tests {
             ([order("a", 9), refused("not at 1")], refused("not at 2"), 0),
         ] {
             let mut differences = Differences::default();
-            differences.add(1, b"buy", old, new);
+            differences.add(1, b"buy", &old, new);
             assert_eq!(differences.different, different, "{differences}");
         }
     }

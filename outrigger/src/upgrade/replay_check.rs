@@ -8,9 +8,10 @@ use protocol::tables::replay_check::ReplayCheck;
 use raft_client::{Client, Error};
 use serde_json::json;
 use state_machine::tables::note_trial;
+use tokio::time::timeout;
 
 use super::comparison;
-use super::nodes::Change;
+use super::nodes::{ANSWER_LIMIT, Change};
 use super::objection::Objection;
 use super::trial::Trial;
 use crate::os::output::print;
@@ -43,6 +44,11 @@ pub(super) async fn run(
             Err(Objection::Workflows(format!("the waiting workflows cannot be proven: {fault}")))
         }
     };
+    // Otherwise the operator would read it only at the end of the dry run.
+    if let (Err(objection), true) = (&verdict, is_forced) {
+        let text = objection.to_string();
+        text.lines().take(2).for_each(|line| print(&format!("{line}\n")));
+    }
     let entry = match verdict {
         Ok(()) => Some(entry),
         Err(_) if is_forced => None,
@@ -61,17 +67,25 @@ pub(super) async fn run(
 
 /// Prints which changes of the cluster's own version are still needed. It says nothing if it cannot find that out.
 pub(super) async fn show_old_ways(cluster: &Description, change: &Change) {
-    let query =
-        format!("{SQL_QUERY} {}", json!({ "sql": "SELECT 1 FROM outrigger_workflows LIMIT 1" }));
-    let answer = Client::new(cluster.client_options()).query(query.into()).await;
-    if answer.is_ok_and(|it| {
-        serde_json::from_slice::<serde_json::Value>(&it.result)
-            .is_ok_and(|it| it["rows"] != json!([]))
-    }) && let Some(trial) = Box::pin(comparison::load_present(cluster, change)).await
+    if has_workflows(cluster).await
+        && let Some(trial) = Box::pin(comparison::load_present(cluster, change)).await
     {
         print(&trial.prove().await.map_or_default(|it| describe_old_ways(&it)));
         trial.end().await;
     }
+}
+
+/// Whether the cluster is known to have a workflow, in any state.
+pub(super) async fn has_workflows(cluster: &Description) -> bool {
+    let query =
+        format!("{SQL_QUERY} {}", json!({ "sql": "SELECT 1 FROM outrigger_workflows LIMIT 1" }));
+    let client = Client::new(cluster.client_options());
+    // The cluster may be down, and the new version its repair.
+    let Ok(answer) = timeout(ANSWER_LIMIT, client.query(query.into())).await else { return false };
+    answer.is_ok_and(|it| {
+        serde_json::from_slice::<serde_json::Value>(&it.result)
+            .is_ok_and(|it| it["rows"] != json!([]))
+    })
 }
 
 fn describe(replay_check @ ReplayCheck { count, .. }: &ReplayCheck) -> String {

@@ -248,8 +248,15 @@ impl Trial {
     }
 
     /// Lets a program with tables run this event as the next entry, `index`, and commit it.
-    pub(super) async fn commit(&self, index: u64, event: &Entry, level: Level) -> Result<Run> {
-        match self.run_batch(batch_of(index, event, None, level)).await?.into_run() {
+    pub(super) async fn commit(
+        &self,
+        index: u64,
+        event: &Entry,
+        level: Level,
+        turn: Turn,
+    ) -> Result<Run> {
+        let batch = RunRequest { turn, ..batch_of(index, event, None, level) };
+        match self.run_batch(batch).await?.into_run() {
             Ok(run) => self.repeat(run.repetition(event.header.term, level)).await.map(|()| run),
             Err(aborted_run) => {
                 // If the program does not start again, the aborted run is still the cause.

@@ -4,9 +4,9 @@
 //! newest commands, it would have its own timers. Tables have undone those runs.
 //!
 //! A timer runs before its time, and an effect gets an invented result. A correct program can fail
-//! at either. So a finding is named, and ends only the upgrade of a program with tables, if the old version works there.
+//! at either. So a finding counts only if the old version works there.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -15,6 +15,7 @@ use protocol::machine::CommandResult;
 use protocol::machine::agenda::{Agenda, Event, MAX_LISTED_EFFECTS, MAX_WAITING_EFFECTS, Position};
 use protocol::machine::entries::Entry;
 use protocol::machine::timers::{MAX_LISTED, Selection};
+use protocol::tables::execution::Turn;
 use protocol::tables::inspection::Unfit;
 use raft::consensus::LogId;
 use state_machine::machine::Callers;
@@ -32,37 +33,61 @@ const LONGEST_LIMIT: Duration = Duration::from_hours(24);
 const MAX_KINDS: usize = 100;
 /// Most lists in which the kinds of timers are looked for. For each, the program sorts all timers.
 const MAX_LISTS: u64 = 20;
+/// Of each kind, tables compare so many, because the first one may find nothing to do.
+const COMPARED_OF_KIND: usize = 5;
 const MAX_SHOWN_FINDINGS: usize = 10;
 /// Timers that cannot be listed get this much time. One that sets itself again never ends.
 const HORIZON_DAYS: u64 = 400;
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// A waiting timer or effect that stands for its kind.
-struct Sample {
+pub(super) struct Sample {
     id: String,
+    pub(super) kind: String,
     /// For operators.
-    name: String,
-    event: Event,
+    pub(super) name: String,
+    pub(super) event: Event,
+    /// When a timer is due, and otherwise 0.
+    pub(super) due_ms: u64,
     /// How many timers fire before this timer.
     place: Option<u32>,
 }
 
-/// The first one of each kind.
 #[derive(Default)]
 struct Samples {
-    kinds: BTreeSet<String>,
+    /// How many were seen of each kind.
+    kinds: BTreeMap<String, usize>,
+    /// The first one of each kind.
     chosen: Vec<Sample>,
+    /// The next ones of each kind.
+    further: Vec<Sample>,
     /// How many timers or effects were looked at.
     seen: u64,
 }
 
 impl Samples {
-    fn add(&mut self, kind: String, sample: impl FnOnce() -> Sample) {
+    fn add(&mut self, sample: Sample) {
         self.seen += 1;
-        if self.kinds.insert(kind) && self.chosen.len() < MAX_KINDS {
-            self.chosen.push(sample());
+        let of_kind = self.kinds.entry(sample.kind.clone()).or_default();
+        *of_kind += 1;
+
+        if *of_kind == 1 && self.chosen.len() < MAX_KINDS {
+            self.chosen.push(sample);
+        } else if *of_kind <= COMPARED_OF_KIND && self.further.len() < MAX_KINDS * COMPARED_OF_KIND
+        {
+            self.further.push(sample);
         }
     }
+}
+
+/// What was tried and found.
+#[derive(Default)]
+pub(super) struct Tried {
+    pub(super) text: String,
+    /// The work at which only the new version fails.
+    pub(super) broken: Vec<String>,
+    /// Whether the versions do other things. It says nothing about tables, because each version keeps its own random values here.
+    pub(super) has_difference: bool,
 }
 
 /// Both versions, while they apply entries that no log has.
@@ -74,9 +99,7 @@ struct Preview<'a> {
     /// For each of failed work, timers and outcomes.
     limit: Duration,
     deadline: Instant,
-    /// What was found so far.
-    text: String,
-    broken: Vec<String>,
+    found: Tried,
 }
 
 /// Where a trial is, and so what its next entry is like.
@@ -106,9 +129,17 @@ impl Pair {
         Self { trials, at: Point { last: history.last(), ..Point::before(history) } }
     }
 
-    /// Returns what was tried and found, and the work at which only the new version fails. `limit` is the time that
-    /// the commands had. Tables must have had their migrations.
-    pub(super) async fn try_waiting(&self, limit: Duration) -> (String, Vec<String>) {
+    /// Returns the timers and the outcomes that tables compare, beginning with one of each kind.
+    pub(super) async fn samples(&self, limit: Duration) -> Result<Vec<Sample>> {
+        let mut holder = Preview::new(None, &self.trials[0], self.at, limit);
+        let (timers, _) = holder.timers().await?;
+        let effects = holder.effects().await?;
+        let all = [timers.chosen, effects.chosen, timers.further, effects.further];
+        Ok(all.into_iter().flatten().collect())
+    }
+
+    /// `limit` is the time that the commands had. Tables must have had their migrations.
+    pub(super) async fn try_waiting(&self, limit: Duration) -> Tried {
         let [old, new] = &self.trials;
         Preview::new(Some(old), new, self.at, limit).report().await
     }
@@ -116,7 +147,7 @@ impl Pair {
 
 /// Like [`Pair::try_waiting`], for tables on which the old version cannot run. A failure may be an old one, so it is only named.
 pub(super) async fn try_alone(new: &Trial, at: Point, limit: Duration) -> String {
-    Preview::new(None, new, at, limit).report().await.0
+    Preview::new(None, new, at, limit).report().await.text
 }
 
 impl<'a> Preview<'a> {
@@ -127,19 +158,18 @@ impl<'a> Preview<'a> {
             at,
             limit: (limit / 2).min(LONGEST_LIMIT),
             deadline: Instant::now(),
-            text: String::new(),
-            broken: Vec::new(),
+            found: Tried::default(),
         }
     }
 
-    async fn report(mut self) -> (String, Vec<String>) {
+    async fn report(mut self) -> Tried {
         if let Err(error) = Box::pin(self.run()).await {
             let reason = one_line(format!("{error:#}").as_bytes());
             self.say(&format!(
                 "The dry run is incomplete. Not all waiting timers and effects were tried: {reason}"
             ));
         }
-        (self.text, self.broken)
+        self.found
     }
 
     async fn run(&mut self) -> Result<()> {
@@ -155,6 +185,7 @@ impl<'a> Preview<'a> {
         let agenda = self.new.review(None).await?.agenda;
         if wake_at_ms.is_some() && agenda.wake_at_ms.is_none() || agenda.effects < count {
             self.say("The new version loses timers or effects that wait in the state.");
+            self.found.has_difference = true;
         }
         // Before the timers add more. But an outcome often cancels a timer, so these run first.
         let effects = self.effects().await?;
@@ -163,7 +194,7 @@ impl<'a> Preview<'a> {
         self.try_all("failed work", failed.0, failed.1).await?;
         if agenda.wake_at_ms.is_some() && self.new.lists_timers() {
             let (timers, count) = self.timers().await?;
-            self.try_all("waiting timers", timers, count).await?;
+            self.try_timers(timers, count).await?;
         } else if let Some(old) = self.old.filter(|_| agenda.wake_at_ms.is_some()) {
             self.let_time_pass(old).await?;
         }
@@ -175,11 +206,39 @@ impl<'a> Preview<'a> {
         .await
     }
 
+    /// A program with its own state is deterministic, so its state shows whether the timers do the same.
+    async fn try_timers(&mut self, timers: Samples, count: u64) -> Result<()> {
+        let mut old = self.old.filter(|old| old.lists_timers() && !old.has_tables());
+        if let Some(trial) = old
+            && self.are_states_equal(trial).await != Some(true)
+        {
+            old = None;
+        }
+        self.try_all("waiting timers", timers, count).await?;
+
+        if let Some(old) = old
+            && self.are_states_equal(old).await == Some(false)
+        {
+            self.say("After these timers, the states of the two versions differ.");
+            self.note_other_state(old).await;
+        }
+        Ok(())
+    }
+
+    async fn note_other_state(&mut self, old: &Trial) {
+        self.found.has_difference = true;
+        let (old, new) = tokio::join!(old.query(self.at.time_ms), self.new.query(self.at.time_ms));
+        if matches!(old, Ok(CommandResult::Done(_))) && !are_equal(&old, &new) {
+            self.say("  an empty query");
+            self.found.text += &side_by_side(&old, &new);
+        }
+    }
+
     /// Names the work that the new version cannot begin. No trial may run an effect to find that out.
     async fn inspect(&mut self, effects: &Samples) -> Result<()> {
         let Some(inspection) = self.new.inspect().await? else {
             if self.new.has_tables() && !effects.kinds.is_empty() {
-                let names: Vec<_> = effects.kinds.iter().map(String::as_str).collect();
+                let names: Vec<_> = effects.kinds.keys().map(String::as_str).collect();
                 self.say(&format!(
                     "The new version cannot be asked whether it can run the effects that wait: {}.",
                     names.join(", ")
@@ -211,7 +270,9 @@ impl<'a> Preview<'a> {
         let listing = holder.timers(Selection::first(0, MAX_LISTED)).await?;
         for work in listing.failed {
             let kind = work.command.as_ref().map(|command| kind_of(command.as_bytes()));
-            samples.add(format!("{kind:?} {:?}", work.effect), || Sample {
+            samples.add(Sample {
+                kind: format!("{kind:?} {:?}", work.effect),
+                due_ms: 0,
                 name: work.name(),
                 event: Event::retry(&work.id),
                 id: work.id,
@@ -228,7 +289,9 @@ impl<'a> Preview<'a> {
             let Some((last, _)) = listed.last() else { break };
             from = last.next();
             for (_, effect) in listed {
-                samples.add(effect.name.clone(), || Sample {
+                samples.add(Sample {
+                    kind: effect.name.clone(),
+                    due_ms: 0,
                     name: format!("the outcome of the effect {} ({})", effect.id, effect.name),
                     event: Event::outcome(&effect.id, Ok(String::new())),
                     id: effect.id,
@@ -246,7 +309,9 @@ impl<'a> Preview<'a> {
         loop {
             let listing = self.new.timers(list_after(skip)).await?;
             for (place, timer) in (skip..).zip(listing.waiting) {
-                samples.add(kind_of(timer.command.as_bytes()), || Sample {
+                samples.add(Sample {
+                    kind: kind_of(timer.command.as_bytes()),
+                    due_ms: timer.at_ms,
                     name: format!("the timer {} \"{}\"", timer.id, timer.command),
                     event: Event::fire(&timer.id),
                     id: timer.id,
@@ -280,9 +345,10 @@ impl<'a> Preview<'a> {
             let [old, new];
             ([old, new], end) = self.try_one(sample).await;
             if let (Ok(CommandResult::Done(_)), Err(_)) = (&old, &new) {
-                self.broken.push(sample.name.clone());
+                self.found.broken.push(sample.name.clone());
             }
             if !matches!(new, Ok(CommandResult::Done(_))) {
+                self.found.has_difference |= matches!(old, Ok(CommandResult::Done(_)));
                 findings.push(format!(
                     "  {}\n{}",
                     one_line(sample.name.as_bytes()),
@@ -301,7 +367,7 @@ impl<'a> Preview<'a> {
             if findings.is_empty() { "none".to_owned() } else { findings.len().to_string() };
         self.say(&format!("Tried {kinds} of {what}: the new version {verdict} {found}."));
         let hidden = findings.len().saturating_sub(MAX_SHOWN_FINDINGS);
-        self.text.extend(findings.into_iter().take(MAX_SHOWN_FINDINGS));
+        self.found.text.extend(findings.into_iter().take(MAX_SHOWN_FINDINGS));
         if hidden > 0 {
             self.say(&format!("  … and {hidden} more"));
         }
@@ -368,8 +434,9 @@ impl<'a> Preview<'a> {
             );
             let (old, new) = (old.flatten(), new.flatten());
             if new.is_err() {
+                self.found.has_difference |= old.is_ok();
                 self.say("The new version fails at a timer:");
-                self.text += &side_by_side(&old, &new);
+                self.found.text += &side_by_side(&old, &new);
                 self.say("Later timers were not tried.");
                 return Ok(());
             }
@@ -378,12 +445,7 @@ impl<'a> Preview<'a> {
             Some(true) => self.say("No timer fails, and both versions reach the same state."),
             Some(false) => {
                 self.say("No timer fails, but the states then differ: the new version refuses a timer, or does something else.");
-                let (old, new) =
-                    tokio::join!(old.query(self.at.time_ms), self.new.query(self.at.time_ms));
-                if matches!(old, Ok(CommandResult::Done(_))) && !are_equal(&old, &new) {
-                    self.say("  an empty query");
-                    self.text += &side_by_side(&old, &new);
-                }
+                self.note_other_state(old).await;
             }
             None => self.say("No timer fails. Whether the new version refuses one is not known."),
         }
@@ -416,7 +478,7 @@ impl<'a> Preview<'a> {
     }
 
     fn say(&mut self, line: &str) {
-        self.text.extend([line, "\n"]);
+        self.found.text.extend([line, "\n"]);
     }
 }
 
@@ -429,7 +491,7 @@ async fn outcome(
     id: Option<&str>,
 ) -> Result<Answer> {
     let failure = if trial.has_tables() {
-        let run = trial.commit(index, entry, level).await?;
+        let run = trial.commit(index, entry, level, Turn::default()).await?;
         Logged::of(&run.writes).failures.into_iter().next()
     } else {
         let entries = std::slice::from_ref(entry);

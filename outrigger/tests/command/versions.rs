@@ -183,6 +183,13 @@ fn trial_runs_the_newest_commands_and_what_waits() {
         assert!(told.contains(line), "{line}: {told}");
     }
 
+    // Only the state shows that a timer does something else.
+    let other_timer = SHOP.replace("= verb\n", "= verb.replace('expire', 'sold')\n");
+    fs::write(&file, other_timer).unwrap();
+    let told = cluster.refuses(&["upgrade", "--strict"], "add --accept-differences");
+    assert!(told.contains("no answer differs") && told.contains("After these timers"), "{told}");
+    fs::write(&file, new.replace("pass", "effect['to']")).unwrap();
+
     // A released helper file does not announce the list of timers.
     let helper = fs::read_to_string(cluster.path("outrigger.py")).unwrap();
     fs::write(cluster.path("outrigger.py"), helper.replace(r#""events", "timers""#, r#""events""#))

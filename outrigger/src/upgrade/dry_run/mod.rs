@@ -7,8 +7,9 @@
 //! On the present data, an old command is mostly refused before it reaches a bug. And the writes of the new version cannot be
 //! kept: with a new random id, no later command would find its row.
 //!
-//! The migrations, the replay check of the workflows and the work that waits then meet the present data. No snapshot is taken for
-//! that, because it would push out the one that the next dry run needs.
+//! The migrations and the work that waits then meet the present data. No snapshot is taken for that, because it would push out
+//! the one that the next dry run needs. The replay check of the workflows needs the present data, too, but an unfit workflow
+//! makes all the rest useless. So a cluster with workflows repeats its log once before, only for that check.
 //!
 //! Large tables have a log that is too long to repeat. Then its first part runs on the data that it has met, and its newest
 //! commands run on the present data, which a new snapshot brings.
@@ -25,10 +26,10 @@ use self::present::{Alone, Present};
 use super::comparison::{self, COPIES_OF_TABLES, Comparison, ENOUGH_COMMANDS, Terms, load_both};
 use super::findings::Findings;
 use super::history::{History, Recorded};
-use super::new_release;
 use super::nodes::{Change, Node};
 use super::objection::Objection;
 use super::waiting::{Pair, Point};
+use super::{new_release, replay_check};
 use crate::os::output::print;
 use crate::supervisor::control::Description;
 
@@ -65,13 +66,18 @@ async fn run(
     history: History,
     terms: Terms,
 ) -> Result<(), Objection> {
+    let proven = match Box::pin(prove_early(cluster, change, node, &history, terms)).await {
+        Some(Err(objection)) if !terms.is_forced => return Err(objection),
+        proven => proven,
+    };
+
     let history = spawn_blocking(move || history.with_earlier(ENTRIES, ENOUGH_COMMANDS)).await;
     let history = history.map_err(|panic| Objection::Unusable(panic.to_string()))?;
     let end = history.end;
 
     let mut findings = Findings::new(terms.limit);
     let rest = Box::pin(try_past(change, node, history, terms.limit, &mut findings)).await;
-    let present = Present { change, terms, findings };
+    let present = Present { change, terms, findings, proven };
     if let Some(pair) = rest.pair {
         return Box::pin(present.try_both(pair, &rest.commands, rest.first_entry)).await;
     }
@@ -97,6 +103,23 @@ async fn run(
         Ok(_) | Err(_) => Alone::NotAdmitted,
     };
     Box::pin(present.try_new_alone(&new, at, why_alone)).await
+}
+
+/// Makes the replay check before anything is compared. `None` if it has to wait for a new snapshot, or has nothing to replay.
+async fn prove_early(
+    cluster: &Description,
+    change: &Change,
+    node: &Node,
+    history: &History,
+    terms: Terms,
+) -> Option<Result<(), Objection>> {
+    if !replay_check::has_workflows(cluster).await {
+        return None;
+    }
+    let Pair { trials: [old, new], at } = Box::pin(past::skip(change, node, history)).await?;
+    let proven = replay_check::run(&new, change, at.last.index.0, terms.is_forced).await;
+    tokio::join!(old.end(), new.end());
+    Some(proven)
 }
 
 fn lacks_edition(node: &Node) -> bool {
@@ -151,7 +174,7 @@ async fn try_past(
                 "The commands run on the present data, where many are refused early. The reason: {}\n",
                 why.to_string().lines().collect::<Vec<_>>().join(" ")
             ));
-            findings.begin_again(limit);
+            *findings = Findings::new(limit);
 
             let commands = spawn_blocking(move || history.newest_commands(ENOUGH_COMMANDS)).await;
             Rest { commands: commands.unwrap_or_default(), notice, ..Rest::default() }

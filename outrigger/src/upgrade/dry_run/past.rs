@@ -38,33 +38,20 @@ pub(super) async fn run(
     history: &History,
     findings: &mut Findings,
 ) -> Result<Option<Pair>> {
-    let runs = history.runs.as_ref().context("the log lacks what some entries have written")?;
-    let loaded = Box::pin(load_both(change, node, history)).await;
-    // The error would advise the step to the edition, which the operator has taken since.
-    if !matches!(loaded, Ok((Ok(_), _)))
-        && history.start().index > Index(0)
-        && runs.values().any(|run| Logged::of(&run.writes).changes_edition)
-    {
-        bail!(WITHOUT_EDITION);
-    }
-    let (old, new) = loaded.map_err(|objection| anyhow!("on earlier data, {objection}"))?;
-    let old = old.map_err(|fault| anyhow!("the old version {fault}"))?;
+    let mut past = Box::pin(Past::load(change, node, history)).await?;
+    findings.begin_with(&past.trials[1]).await;
+    let arrival = past.run(findings).await;
+    past.into_pair(arrival).await
+}
 
-    let applied = history.start().index.0;
-    let mut past =
-        Past { history, runs, trials: [old, new], applied, migrations: None, left_out: None };
-    match past.run(findings).await {
-        Ok(Arrival::AtPresent) => {
-            let last = LogId::new(Term(past.term_at(past.applied)), Index(past.applied));
-            Ok(Some(Pair { trials: past.trials, at: Point { last, ..Point::before(history) } }))
-        }
-        outcome => {
-            let [old, new] = past.trials;
-            findings.count_ends(&new).await;
-            tokio::join!(old.end(), new.end());
-            outcome.map(|_| None)
-        }
+/// Brings both versions to the present data, and compares nothing on the way.
+pub(super) async fn skip(change: &Change, node: &Node, history: &History) -> Option<Pair> {
+    if !history.is_complete() {
+        return None;
     }
+    let mut past = Box::pin(Past::load(change, node, history)).await.ok()?;
+    let arrival = past.repeat_rest().await;
+    past.into_pair(arrival).await.ok()?
 }
 
 /// Where both versions are after the chosen entries.
@@ -111,7 +98,36 @@ struct LeftOut {
     compared: usize,
 }
 
-impl Past<'_> {
+impl<'a> Past<'a> {
+    async fn load(change: &Change, node: &Node, history: &'a History) -> Result<Self> {
+        let runs = history.runs.as_ref().context("the log lacks what some entries have written")?;
+        let loaded = Box::pin(load_both(change, node, history)).await;
+        // The error would advise the step to the edition, which the operator has taken since.
+        if !matches!(loaded, Ok((Ok(_), _)))
+            && history.start().index > Index(0)
+            && runs.values().any(|run| Logged::of(&run.writes).changes_edition)
+        {
+            bail!(WITHOUT_EDITION);
+        }
+        let (old, new) = loaded.map_err(|objection| anyhow!("on earlier data, {objection}"))?;
+        let old = old.map_err(|fault| anyhow!("the old version {fault}"))?;
+
+        let applied = history.start().index.0;
+        Ok(Self { history, runs, trials: [old, new], applied, migrations: None, left_out: None })
+    }
+
+    /// Ends both versions, unless they are at the present data.
+    async fn into_pair(self, arrival: Result<Arrival>) -> Result<Option<Pair>> {
+        if let Ok(Arrival::AtPresent) = arrival {
+            let last = LogId::new(Term(self.term_at(self.applied)), Index(self.applied));
+            let at = Point { last, ..Point::before(self.history) };
+            return Ok(Some(Pair { trials: self.trials, at }));
+        }
+        let [old, new] = self.trials;
+        tokio::join!(old.end(), new.end());
+        arrival.map(|_| None)
+    }
+
     async fn run(&mut self, findings: &mut Findings) -> Result<Arrival> {
         let has_migrated = self.compare_chosen(findings).await?;
 
@@ -130,6 +146,10 @@ impl Past<'_> {
         if has_migrated || !self.history.is_complete() {
             return Ok(Arrival::Elsewhere);
         }
+        self.repeat_rest().await
+    }
+
+    async fn repeat_rest(&mut self) -> Result<Arrival> {
         self.repeat_to(self.history.covered.0).await?;
         Ok(if self.are_admitted().await? { Arrival::AtPresent } else { Arrival::Elsewhere })
     }
@@ -166,7 +186,6 @@ impl Past<'_> {
 
             let History { entries, callers, level, .. } = self.history;
             let subject = Subject {
-                logged_at: index,
                 index,
                 entry: &entries[at],
                 caller: callers.of(index),
@@ -174,7 +193,7 @@ impl Past<'_> {
                 level: *level,
                 turn: Logged::of(&self.runs[&index].writes).turn,
             };
-            let migration = findings.compare(&self.trials, &subject).await;
+            let migration = findings.compare(&self.trials, index, &subject).await;
 
             if let Some((writes, took)) = migration
                 && took > SLOW_MIGRATION

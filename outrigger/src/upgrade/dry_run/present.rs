@@ -1,7 +1,9 @@
 //! The second half of a dry run: the workflows, the migrations and the waiting work meet the present data.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use anyhow::ensure;
 use protocol::machine::agenda::Event;
 use protocol::machine::entries::Entry;
 use protocol::tables::Invocation;
@@ -11,13 +13,17 @@ use state_machine::tables::Logged;
 
 use crate::os::output::print;
 use crate::upgrade::comparison::{Terms, show_new_warnings};
+use crate::upgrade::differences::one_line;
 use crate::upgrade::findings::{Findings, Subject};
 use crate::upgrade::history::Recorded;
 use crate::upgrade::nodes::Change;
 use crate::upgrade::objection::Objection;
 use crate::upgrade::trial::Trial;
-use crate::upgrade::waiting::{Pair, Point};
+use crate::upgrade::waiting::{Pair, Point, Tried};
 use crate::upgrade::{replay_check, waiting};
+
+/// No timer fires just because it is due. Each version would write its own random ids, and all later runs would differ by them.
+const WITHOUT_TIMERS: Turn = Turn { timers: Some(0), calls: None };
 
 /// Why only the new version runs.
 #[derive(Debug, thiserror::Error)]
@@ -36,6 +42,8 @@ pub(super) struct Present<'a> {
     pub(super) terms: Terms,
     /// What the past has found already.
     pub(super) findings: Findings,
+    /// The result of the replay check, if that is made already.
+    pub(super) proven: Option<Result<(), Objection>>,
 }
 
 impl Present<'_> {
@@ -61,17 +69,29 @@ impl Present<'_> {
         let is_old_able = migrate(old, pair.at).await.is_ok();
         pair.at.last.index = pair.at.last.index.next();
 
+        self.findings.begin_with(new).await;
         self.compare(&pair, commands).await;
         self.compare_schedules(&pair).await;
+        let can_try_waiting = self.findings.comparison.failure.is_none() && is_old_able;
+        if can_try_waiting && let Err(why) = self.compare_waiting(&pair).await {
+            let why = one_line(why.to_string().as_bytes());
+            print(&format!(
+                "The dry run is incomplete. Not all waiting work was compared: {why}\n"
+            ));
+        }
         if let Some(first) = first_entry {
             self.findings.comparison.first = first;
         }
         print(&self.findings.to_string());
         show_migrations(migration_time);
 
-        let broken_work = self.try_waiting_work(&pair, is_old_able).await;
-        self.show_ends(new).await;
-        proven.and(self.decide(&unfit, &broken_work))
+        let tried = if can_try_waiting {
+            Box::pin(pair.try_waiting(self.terms.limit)).await
+        } else {
+            Tried { text: waiting::NOT_TRIED.to_owned(), ..Tried::default() }
+        };
+        print(&tried.text);
+        proven.and(self.decide(&unfit, &tried.broken))
     }
 
     /// The old version cannot run on the data, and the new one may be the repair for that.
@@ -93,7 +113,6 @@ impl Present<'_> {
         at.last.index = at.last.index.next();
 
         print(&Box::pin(waiting::try_alone(new, at, self.terms.limit)).await);
-        self.show_ends(new).await;
         match why {
             // The waiting work was fit for the old version, which only this release does not run.
             Alone::NotAdmitted => proven.and(self.decide(&unfit, &[])),
@@ -101,7 +120,10 @@ impl Present<'_> {
         }
     }
 
-    async fn prove(&self, new: &Trial, at: Point) -> Result<(), Objection> {
+    async fn prove(&mut self, new: &Trial, at: Point) -> Result<(), Objection> {
+        if let Some(proven) = self.proven.take() {
+            return proven;
+        }
         replay_check::run(new, self.change, at.last.index.0, self.terms.is_forced).await
     }
 
@@ -116,48 +138,34 @@ impl Present<'_> {
             if !self.findings.goes_on(commands.len() - done) {
                 break;
             }
-            let subject = Subject {
-                logged_at: *index,
-                index: pair.at.last.index.0 + 1,
-                entry: &entry,
-                caller: caller.as_deref(),
-                level: pair.at.level,
-                turn: Turn::default(),
-            };
-            self.findings.compare(&pair.trials, &subject).await;
+            let subject = Subject { caller: caller.as_deref(), ..as_next(&entry, pair.at) };
+            self.findings.compare(&pair.trials, *index, &subject).await;
         }
     }
 
     async fn compare_schedules(&mut self, pair: &Pair) {
         let entry = Entry::with_event(&Event::default(), pair.at.time_ms.max(1));
-        let index = pair.at.last.index.0 + 1;
-        let subject = Subject {
-            logged_at: index,
-            index,
-            entry: &entry,
-            caller: None,
-            level: pair.at.level,
-            turn: Turn::default(),
-        };
-        self.findings.compare_schedules(&pair.trials, &subject).await;
+        self.findings.compare_schedules(&pair.trials, &as_next(&entry, pair.at)).await;
     }
 
-    /// Returns the timers and effects at which only the new version fails.
-    async fn try_waiting_work(&self, pair: &Pair, is_old_able: bool) -> Vec<String> {
-        if self.findings.comparison.failure.is_some() || !is_old_able {
-            print(waiting::NOT_TRIED);
-            return Vec::new();
+    /// Runs each sample as the next entry, with both versions, and undoes it.
+    async fn compare_waiting(&mut self, pair: &Pair) -> anyhow::Result<()> {
+        let samples = pair.samples(self.terms.limit).await?;
+        let began = Instant::now();
+        let mut kinds = BTreeSet::new();
+
+        for sample in &samples {
+            let is_new_kind = kinds.insert(&sample.kind);
+            if began.elapsed() > self.terms.limit / 2 {
+                ensure!(!is_new_kind, "the time has run out");
+                continue;
+            }
+
+            // A function that looks at the time, such as a monthly bill, may do nothing before it is due.
+            let entry = Entry::with_event(&sample.event, sample.due_ms.max(pair.at.time_ms).max(1));
+            self.findings.compare_waiting(&pair.trials, sample, &as_next(&entry, pair.at)).await;
         }
-
-        let (text, broken) = Box::pin(pair.try_waiting(self.terms.limit)).await;
-        print(&text);
-        broken
-    }
-
-    /// Says which functions of the new version have run to their end, and which were not tried.
-    async fn show_ends(&mut self, new: &Trial) {
-        self.findings.count_ends(new).await;
-        print(&self.findings.ends_in_words());
+        Ok(())
     }
 
     /// A failure ends each upgrade. So does what breaks today's clients or waiting work, unless an author has saved a file.
@@ -210,13 +218,19 @@ async fn migrate(trial: &Trial, at: Point) -> Result<Option<Migrated>, Objection
     entry.header.term = at.last.term.0;
 
     let began = Instant::now();
-    match trial.commit(at.last.index.0 + 1, &entry, at.level).await {
+    match trial.commit(at.last.index.0 + 1, &entry, at.level, WITHOUT_TIMERS).await {
         Ok(run) => {
             let Logged { migrations, removals, .. } = Logged::of(&run.writes);
             Ok(migrations.map(|_| Migrated { time: began.elapsed(), removals }))
         }
         Err(fault) => Err(Objection::Unusable(format!("fails on the present data:\n{fault}"))),
     }
+}
+
+/// The entry runs as the next one after this point.
+fn as_next(entry: &Entry, at: Point) -> Subject<'_> {
+    let index = at.last.index.0 + 1;
+    Subject { index, entry, caller: None, level: at.level, turn: WITHOUT_TIMERS }
 }
 
 fn show_migrations(migrated: Option<Migrated>) {

@@ -1,4 +1,7 @@
-//! Runs one entry with both versions of a program with tables, and sums up what such runs have found and have not tried.
+//! Compares two versions of a program with tables, entry by entry, and sums up what that has found.
+
+mod coverage;
+mod runs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,93 +9,26 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
-use protocol::level::Level;
 use protocol::machine::CommandResult;
-use protocol::machine::entries::{Entry, EntryKind};
-use protocol::tables::execution::{Cause, Turn};
-use protocol::tables::functions::{Counts, Kind};
+use protocol::machine::entries::EntryKind;
 use protocol::tables::inspection::Unfit;
-use protocol::tables::recorded_changes::RecordedChanges;
 use protocol::tables::{Invocation, Refusal, UNKNOWN_NAME};
-use state_machine::tables::Logged;
 
+use self::coverage::Coverage;
+pub(super) use self::runs::Subject;
+use self::runs::{Outcome, Place, Runs};
 use super::comparison::{Comparison, Failure};
 use super::differences::one_line;
 use super::objection::Objection;
-use super::recorded_changes::OtherChanges;
+use super::recorded_changes::{Origin, OtherChanges};
 use super::trial::Trial;
-use super::waiting;
+use super::waiting::{self, Sample};
 use crate::os::output::print;
 
 /// An entry that fails after this time has probably met its time limit.
 const HANGS: Duration = Duration::from_secs(1);
 /// Most lines about what breaks.
 const MAX_SHOWN: usize = 10;
-
-/// An entry of the log, and as which entry it runs now.
-pub(super) struct Subject<'a> {
-    pub(super) logged_at: u64,
-    pub(super) index: u64,
-    pub(super) entry: &'a Entry,
-    pub(super) caller: Option<&'a str>,
-    pub(super) level: Level,
-    /// Of its run in the log, if it meets the same data now.
-    pub(super) turn: Turn,
-}
-
-/// What a version has done at an entry.
-struct Outcome {
-    result: CommandResult,
-    logged: Logged,
-    recorded_changes: Option<RecordedChanges>,
-    /// Of its command, or of a timer, an outcome or a workflow.
-    failure: Option<String>,
-    /// Whether that is the failure of its migrations.
-    is_unmigrated: bool,
-}
-
-impl Outcome {
-    async fn of(
-        trial: &Trial,
-        &Subject { index, entry, caller, level, turn, .. }: &Subject<'_>,
-    ) -> Self {
-        let failed = |why, is_unmigrated| Self {
-            result: CommandResult::Skipped,
-            logged: Logged::default(),
-            recorded_changes: None,
-            failure: Some(why),
-            is_unmigrated,
-        };
-        let mut ran = match trial.run(index, entry, caller, level, turn).await {
-            Ok(ran) => ran,
-            Err(error) => return failed(error.to_string(), false),
-        };
-
-        let recorded_changes =
-            ran.recorded_changes.take().and_then(|json| serde_json::from_str(&json).ok());
-        match ran.into_run() {
-            Ok(run) => {
-                let logged = Logged::of(&run.writes);
-                let failure = run.failure().or_else(|| logged.failures.first().cloned());
-                Self {
-                    result: run.result(),
-                    logged,
-                    recorded_changes,
-                    failure,
-                    is_unmigrated: false,
-                }
-            }
-            Err(aborted_run) => {
-                let is_unmigrated = aborted_run.cause() == Cause::Migrations;
-                failed(aborted_run.reason, is_unmigrated)
-            }
-        }
-    }
-
-    fn refusal(&self) -> Option<Refusal> {
-        if let CommandResult::Refused(why) = &self.result { Refusal::parse(why) } else { None }
-    }
-}
 
 /// How the versions have answered one command.
 #[derive(Default)]
@@ -114,8 +50,9 @@ pub(super) struct Findings {
     replaced: BTreeMap<String, String>,
     /// The kinds that the new version has given.
     kinds: BTreeSet<String>,
-    /// For each function of the new version: the runs that have reached their end.
-    ends: BTreeMap<(Kind, String), u64>,
+    /// For each command or kind of waiting work: where the versions differ by more than chance. Events have no name.
+    lasting: BTreeMap<String, BTreeSet<Place>>,
+    coverage: Coverage,
 }
 
 impl Findings {
@@ -128,13 +65,14 @@ impl Findings {
             calls: BTreeMap::new(),
             replaced: BTreeMap::new(),
             kinds: BTreeSet::new(),
-            ends: BTreeMap::new(),
+            lasting: BTreeMap::new(),
+            coverage: Coverage::default(),
         }
     }
 
-    /// The same commands run once more, on other data.
-    pub(super) fn begin_again(&mut self, limit: Duration) {
-        *self = Self { ends: std::mem::take(&mut self.ends), ..Self::new(limit) };
+    /// Call it before the first entry that this trial of the new version runs. What it has called so far was not compared.
+    pub(super) async fn begin_with(&mut self, new: &Trial) {
+        self.coverage.look(new).await;
     }
 
     /// Whether the next of so many entries may run.
@@ -160,13 +98,15 @@ impl Findings {
         hangs
     }
 
-    /// Returns the new version's migrations, if they have run, and about the time that they have taken.
+    /// Takes the entry `logged_at` of the log. Returns the new version's migrations, if they have run, and about the time
+    /// that they have taken.
     pub(super) async fn compare(
         &mut self,
-        [old, new]: &[Trial; 2],
+        trials @ [old, new]: &[Trial; 2],
+        logged_at: u64,
         subject: &Subject<'_>,
     ) -> Option<(Bytes, Duration)> {
-        let Subject { logged_at, entry, .. } = *subject;
+        let entry = subject.entry;
         let is_command = entry.header.kind == EntryKind::Command;
         let name =
             Invocation::parse(&entry.command).ok().filter(|_| is_command).map_or("", |it| it.name);
@@ -179,56 +119,93 @@ impl Findings {
             ));
             return None;
         }
+
         let (new_began, mut second) = (Instant::now(), Outcome::of(new, subject).await);
         // On a busy machine, both versions are slow.
         let extra = new_began.elapsed().saturating_sub(2 * (new_began - began));
         let migrations = second.logged.migrations.take().map(|it| (it, extra));
-        // What the old version does differently in two runs does not count. It sees the clock change, too.
-        let is_same = (&first.result, &first.recorded_changes, &first.failure)
-            == (&second.result, &second.recorded_changes, &second.failure);
-        let again = if is_same { None } else { Some(Outcome::of(old, subject).await) };
-        let again = again.as_ref().unwrap_or(&first);
+        let mut runs = Runs { old: vec![first], new: second };
+        runs.repeat_old(old, subject).await;
         self.spend(new_began.elapsed());
         self.comparison.first = logged_at;
-        let has_old_failed = first.failure.is_some() || again.failure.is_some();
-        match second.failure.take() {
-            Some(why) if second.is_unmigrated => self.unmigrated = Some(why),
-            Some(why) if !has_old_failed => {
-                let old =
-                    if is_command { first.result } else { CommandResult::Done("(works)".into()) };
+
+        let rounds_began = Instant::now();
+        let lasting = self.lasting.entry(name.to_owned()).or_default();
+        let known = lasting.len();
+        runs.rule_out_chance(trials, subject, lasting).await;
+        // Each difference is confirmed only once, and many of them must not leave the other commands without time.
+        if lasting.len() == known {
+            self.spend(rounds_began.elapsed());
+        }
+        let called = self.coverage.look(new).await;
+
+        match runs.new.failure.take() {
+            Some(why) if runs.new.is_unmigrated => self.unmigrated = Some(why),
+            Some(why) if !runs.has_old_failed() => {
+                let works = CommandResult::Done("(works)".into());
+                let old = if is_command { runs.old[0].result.clone() } else { works };
                 let answers: [Result<_>; 2] = [Ok(vec![old]), Err(anyhow!(why))];
                 self.comparison.failure =
                     Some(Failure::new(logged_at, std::slice::from_ref(entry), answers));
             }
             _ => {
-                if let [Some(old), Some(again), Some(new)] =
-                    [&first, again, &second].map(|it| it.recorded_changes.as_ref())
-                {
-                    let what = if is_command {
-                        &entry.command[..]
-                    } else {
-                        b"a timer, an outcome or a workflow"
-                    };
-                    self.recorded_changes.add(logged_at, what, [old, again, new]);
-                } else if [&first, &second]
-                    .iter()
-                    .all(|it| matches!(it.result, CommandResult::Done(_)))
-                {
-                    self.recorded_changes.unknown += 1;
+                let what = if is_command {
+                    one_line(&entry.command)
+                } else if called.is_empty() {
+                    "a step of a workflow".to_owned()
+                } else {
+                    coverage::in_words(&called)
+                };
+                let origin = Origin::Entry { command: name.to_owned() };
+                self.note_changes(&origin, logged_at, &format!("entry {logged_at}: {what}"), &runs);
+                if is_command {
+                    self.note_answers(name, logged_at, &entry.command, &runs);
                 }
-                // The new version may be the repair for this very command.
-                if is_command
-                    && ![&first, again, &second]
-                        .iter()
-                        .any(|it| it.result == CommandResult::Skipped)
-                {
-                    self.note_answers(name, [&first, again, &second]);
-                    let old = [first.result.clone(), again.result.clone()];
-                    self.comparison.differences.add(logged_at, &entry.command, old, second.result);
+                if !runs.has_old_failed() {
+                    self.coverage.add(called);
                 }
             }
         }
         migrations
+    }
+
+    /// Compares what a timer, a schedule or the outcome of an effect will do. [`waiting`] tells of its failures.
+    pub(super) async fn compare_waiting(
+        &mut self,
+        trials @ [old, new]: &[Trial; 2],
+        sample: &Sample,
+        subject: &Subject<'_>,
+    ) {
+        let first = Outcome::of(old, subject).await;
+        if first.failure.is_some() {
+            return;
+        }
+
+        let mut runs = Runs { old: vec![first], new: Outcome::of(new, subject).await };
+        if runs.new.failure.is_none() {
+            runs.repeat_old(old, subject).await;
+        }
+        let lasting = self.lasting.entry(format!("waiting {}", sample.kind)).or_default();
+        runs.rule_out_chance(trials, subject, lasting).await;
+        let called = self.coverage.look(new).await;
+
+        let origin = Origin::Waiting { kind: sample.kind.clone() };
+        let has_failed = runs.has_old_failed() || runs.new.failure.is_some();
+        let what = one_line(sample.name.as_bytes());
+        if !has_failed && self.note_changes(&origin, subject.index, &what, &runs) {
+            self.coverage.add(called);
+        }
+    }
+
+    /// Returns whether both versions could tell what they have changed.
+    fn note_changes(&mut self, origin: &Origin, index: u64, what: &str, runs: &Runs) -> bool {
+        let Some((old, new)) = runs.old_changes().zip(runs.new.recorded_changes.as_ref()) else {
+            self.recorded_changes.unknown +=
+                usize::from(runs.old[0].is_done() && runs.new.is_done());
+            return false;
+        };
+        self.recorded_changes.add(origin, index, what, &old, new);
+        true
     }
 
     /// Takes an entry at which nothing is due.
@@ -243,65 +220,26 @@ impl Findings {
         }
     }
 
-    fn note_answers(&mut self, name: &str, [old, again, new]: [&Outcome; 3]) {
-        let is_done = |it: &Outcome| matches!(it.result, CommandResult::Done(_));
+    fn note_answers(&mut self, name: &str, index: u64, command: &[u8], runs: &Runs) {
+        let Runs { old, new } = runs;
+        // The new version may be the repair for this very command.
+        if old.iter().chain([new]).any(|run| run.result == CommandResult::Skipped) {
+            return;
+        }
+        self.comparison.differences.add(index, command, &runs.old_results(), new.result.clone());
+
         let calls = self.calls.entry(name.to_owned()).or_default();
-        calls.has_new_result |= is_done(new);
+        calls.has_new_result |= new.is_done();
         let Some(refusal) = new.refusal() else { return };
         self.kinds.insert(refusal.error.clone());
         if let Some(was) =
-            old.refusal().filter(|it| it.error != refusal.error && !is_of_interface(it))
+            old[0].refusal().filter(|it| it.error != refusal.error && !is_of_interface(it))
         {
             self.replaced.insert(was.error, refusal.error);
-        } else if is_done(old)
-            && is_done(again)
+        } else if old.iter().all(Outcome::is_done)
             && !calls.new_refusal.as_ref().is_some_and(is_of_interface)
         {
             calls.new_refusal = Some(refusal);
-        }
-    }
-
-    /// Adds the runs of this trial of the new version. Call it once, before the trial ends.
-    pub(super) async fn count_ends(&mut self, new: &Trial) {
-        let all = new.functions().await.unwrap_or_default().functions;
-        let timers: BTreeSet<_> =
-            all.iter().filter(|it| it.kind == Kind::Timer).map(|it| it.name.clone()).collect();
-        for it in all {
-            let Counts { calls, refusals, failures, .. } = it.counts;
-            // A workflow can call a timer's function, and that step counts as a command.
-            let is_timer = it.kind == Kind::Command && timers.contains(&it.name);
-            *self
-                .ends
-                .entry((if is_timer { Kind::Timer } else { it.kind }, it.name))
-                .or_default() += calls.saturating_sub(refusals + failures);
-        }
-    }
-
-    pub(super) fn ends_in_words(&self) -> String {
-        let reached = self
-            .ends
-            .iter()
-            .filter(|it| *it.1 > 0)
-            .map(|((_, name), count)| format!("{name} {count}"));
-        let (reached, mut untried) =
-            (reached.collect::<Vec<_>>().join(", "), BTreeMap::<_, Vec<_>>::new());
-        for ((kind, name), _) in self.ends.iter().filter(|it| *it.1 == 0) {
-            untried.entry(kind.word()).or_default().push(&**name);
-        }
-        let of_kind = |(kind, names): (&str, Vec<&str>)| match (kind, &names[..]) {
-            (_, [name]) => format!("the {kind} {name}"),
-            ("query", _) => format!("the queries {}", names.join(", ")),
-            _ => format!("the {kind}s {}", names.join(", ")),
-        };
-        let untried = untried.into_iter().map(of_kind).collect::<Vec<_>>().join("; ");
-        let reached = format!(
-            "Runs that reached their end: {}.\n",
-            if reached.is_empty() { "none" } else { &reached }
-        );
-        if untried.is_empty() {
-            reached
-        } else {
-            format!("{reached}Not tried: {untried}. Only your tests show that they work.\n")
         }
     }
 
@@ -340,6 +278,7 @@ fn is_of_interface(refusal: &Refusal) -> bool {
 
 impl fmt::Display for Findings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.coverage.fmt(f)?;
         self.comparison.fmt(f)?;
         self.recorded_changes.fmt(f)
     }
