@@ -264,7 +264,9 @@ def verdict(change: Change, tried: subprocess.CompletedProcess[str]) -> str:
     assert tried.returncode in (0, 1), tried
     if tried.returncode:
         return "refused"
-    rows = re.findall(r"(?m)^(?:new_)?(\w+) +(?:command|query|timer|outcome|effect|workflow) +(\w+)", tried.stdout)
+    rows = re.findall(
+        r"(?m)^(?:new_)?(\w+) +(?:command|query|timer|outcome|effect|workflow) +(\w+)", tried.stdout
+    )
     untried = {name for name, _ in rows} - {name for name, word in rows if word == "yes"}
     return "named" if untried >= change.functions.keys() else "passed"
 

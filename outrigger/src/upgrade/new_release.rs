@@ -104,7 +104,7 @@ pub(super) async fn dry_run_by(
         return Ok(());
     }
     let objection = String::from_utf8_lossy(&ended.stderr);
-    let objection = objection.trim_start_matches("error: ").trim_end();
+    let objection = objection.trim_start_matches("outrigger: ").trim_end();
     if objection.starts_with(&Objection::Differs.to_string()) {
         return Err(Objection::Differs);
     }
