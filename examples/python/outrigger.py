@@ -1058,6 +1058,41 @@ def _cut_trailer(file: str) -> list[Any]:
 # ---- Tests of a program -------------------------------------------------------------------------
 
 
+# One simulation compares no more than this, so that a long test with a large state stays quick.
+_MAX_COMPARED_CHARACTERS = 20_000_000
+
+
+class _TestedProgram(_Program):
+    """Raises if a refused command has changed the state. A cluster would keep that change."""
+
+    def __init__(self, machine: Machine) -> None:
+        super().__init__(machine, is_test=True)
+        # Two files of a program's own `save` can differ although the state is the same.
+        is_opaque = self.is_durable or _overrides(machine, "save") or machine.compare_as == "never"
+        self.characters_left = 0 if is_opaque else _MAX_COMPARED_CHARACTERS
+
+    def submit(self, fields: dict[str, Any]) -> Any:
+        before = self.state_text() if self.characters_left > 0 else None
+        result = super().submit(fields)
+        if before is None:
+            return result
+
+        self.characters_left -= len(before)
+        if isinstance(result, dict) and "refused" in result and self.state_text() != before:
+            raise RuntimeError(f"the command {fields['command']!r:.100} has changed the state, and "
+                               f"was then refused ({result['refused']}). Refused undoes no change, "
+                               "so check a command before you change the state")
+        return result
+
+    def state_text(self) -> str | None:
+        try:
+            if _overrides(self.machine, "snapshot", "load"):
+                return json.dumps(self.machine.snapshot())
+            return _to_text(self.machine.state)
+        except (TypeError, ValueError):  # `restart` reports a state that cannot be saved.
+            return None
+
+
 class Simulation:
     """Runs a program in a test, without a cluster. Time passes only when the test says so.
 
@@ -1067,6 +1102,7 @@ class Simulation:
         assert cinema.query() == "{}"
 
     The test gets all exceptions of the program, also those of timers. No effect is carried out.
+    A command that changes the state and is then refused raises `RuntimeError`.
     A `DurableMachine` needs an empty `directory`.
     """
 
@@ -1078,7 +1114,7 @@ class Simulation:
             machine.state = copy.deepcopy(machine.state)  # All tests share that of the class.
         machine.check()
         self.machine, self.time_ms = machine, time_ms  # By default, 2026-01-01 00:00 UTC.
-        self._program, self._index = _Program(machine, is_test=True), 0
+        self._program, self._index = _TestedProgram(machine), 0
         self._program.hello({"cluster": "0" * 16, "dir": os.fspath(directory)})
 
     def submit(self, command: str | bytes) -> Any:

@@ -28,6 +28,8 @@ MODULES = sorted(it.stem for it in Path(outrigger.__file__).parent.glob("[!_]*.p
 # Only the package creates these objects, so their constructors are not public.
 GIVEN = {"Reader", "Transaction", "Effect", "Flow", "Step", "Entry",
          "dbapi.Connection", "dbapi.SandboxConnection", "dbapi.Cursor"}
+# Programs of earlier releases can still import these names.
+OBSOLETE = {"FloatWarning"}
 PROTOCOLS = {"__await__", "__enter__", "__exit__", "__getitem__", "__iter__"}
 # The code does not annotate each attribute. The page may then name any type.
 UNTYPED = "attribute"
@@ -41,7 +43,7 @@ def signature(function: Any, is_method: bool = False) -> str:
 
 def public_names(module: ModuleType) -> list[str]:
     if hasattr(module, "__all__"):
-        return list(module.__all__)
+        return [name for name in module.__all__ if name not in OBSOLETE]
     imported = {alias.asname or alias.name for node in ast.parse(inspect.getsource(module)).body
                 if isinstance(node, (ast.Import, ast.ImportFrom)) for alias in node.names}
     return [name for name in vars(module) if name[0] != "_" and name not in imported]

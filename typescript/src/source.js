@@ -3,6 +3,9 @@
 // To replace `Date` and `Math.random` during a replay would find a mistake only in production, and
 // would also break the loggers and validators that a workflow may call.
 
+const { isGeneratorFunction } = require('./builtins.js').types;
+const { lookUp } = require('./scopes.js');
+
 const TOKEN =
   /\s+|\/\/.*|\/\*[\s\S]*?\*\/|'(?:\\[\s\S]|[^'\\])*'|"(?:\\[\s\S]|[^"\\])*"|[\w$]+|\+\+|--|[\s\S]/y;
 /** From the beginning of a template, or the end of an expression in it, to its next code. */
@@ -26,6 +29,10 @@ const FORBIDDEN = [
   [/ performance \. now /, 'performance.now', CLOCK],
   [/ setTimeout (\) )?\( /, 'setTimeout', 'use flow.sleep'],
 ];
+
+/** A statement that begins with a call of `a.b`, or of `(0, a.b)` as the compiler writes it for CommonJS. */
+const CALL =
+  /(?<= (?:[;{})]|else) )(?:([\w$]+(?: \. [\w$]+)*)|\( 0 , ([\w$]+(?: \. [\w$]+)*) \)) \( /g;
 
 /** Leaves out comments. A literal is one token, but the code in a template is not. @param {string} text */
 function tokensOf(text) {
@@ -52,7 +59,36 @@ function tokensOf(text) {
 }
 
 /**
- * Returns the names that the function gives to `changed`, and what is not deterministic in it.
+ * Returns the generators that the function calls in a statement of their own, so that they never run.
+ * @param {Function} run @param {string} code its tokens, with one space around each
+ */
+function skippedHelpers(run, code) {
+  const tokens = code.trim().split(' ');
+  const flow = tokens[tokens.indexOf('(') + 1];
+  return [...code.matchAll(CALL)].flatMap((call) => {
+    const path = (call[1] ?? call[2]).split(' . ');
+    const rest = code.slice(call.index + call[0].length).split(' ');
+    let depth = 1;
+    const end = rest.findIndex((token) => {
+      depth += Number(token === '(') - Number(token === ')');
+      return depth === 0;
+    });
+    const endsStatement = /^(?:[;}]|(?!(?:in|instanceof)$)[\w$]+)$/.test(rest[end + 1]);
+    const getsFlow = rest.slice(0, end).some((token, at) => token === flow && rest[at + 1] !== '.');
+    if (!endsStatement || !getsFlow) return [];
+
+    // The function can have a variable of its own with this name, whose value is unknown.
+    const mayBeLocal = tokens.some(
+      (token, at) =>
+        token === path[0] &&
+        (!['(', '.'].includes(tokens[at + 1]) || tokens[at - 1] === 'function'),
+    );
+    return !mayBeLocal && isGeneratorFunction(lookUp(run, path)) ? [path[path.length - 1]] : [];
+  });
+}
+
+/**
+ * Returns the names that the function gives to `changed`, and the mistakes that its text shows.
  * @param {string} name @param {Function} run
  */
 function surveyWorkflow(name, run) {
@@ -67,6 +103,12 @@ function surveyWorkflow(name, run) {
     ([, what, advice]) =>
       `the workflow ${name} uses ${what}, but it must do the same in each replay: ${advice}`,
   );
+  for (const helper of new Set(skippedHelpers(run, code))) {
+    flaws.push(
+      `the workflow ${name} calls the generator ${helper} without yield*, so its steps never run: ` +
+        `write yield* ${helper}(…)`,
+    );
+  }
   return { changes: [...new Set(changes)], flaws };
 }
 

@@ -258,6 +258,35 @@ test('comments, literals and harmless calls are no flaws', () => {
   assert.deepEqual(declared(generator(code)).flaws, []);
 });
 
+test('generator that is called without yield* is a flaw, and no other call is', () => {
+  function* refund(flow) {
+    yield* flow.sleep(1);
+  }
+  const make = (code) =>
+    new Function('refund', 'steps', 'log', `return function* (f) { ${code} }`)(
+      refund,
+      { refund },
+      () => {},
+    );
+  for (const code of [
+    'refund(f); return 7',
+    'if (f.id) refund(f, (1 + 2) * 3)',
+    'try { log(f) } catch { steps.refund({ f })\n return }',
+    'log(f); (0, steps.refund)(f);',
+  ])
+    assert.match(`${declared(make(code)).flaws}`, /^[^,]* refund without yield\*, [^,]*$/, code);
+  for (const code of [
+    'yield* refund(f); log(f); console.log(f); missing(f);',
+    'const later = refund(f); yield* later;',
+    'refund(f).next(); for (const step of refund(f)) yield step;',
+    'yield* (f.id ? refund(f) : steps.refund(f));',
+    '{ const refund = log; refund(f); } yield* refund(f);',
+    '{ function refund() {} refund(f); } yield* refund(f);',
+    '({ refund(f) {} }); "; refund(f);"',
+  ])
+    assert.deepEqual(declared(make(code)).flaws, [], code);
+});
+
 test('hello has the literals that a workflow gives to changed', () => {
   const code = `flow.changed('a'); f . changed("b",); flow.changed(\`c\`); flow.changed('a');
     flow.changed('d' + e); flow.changed(e); // flow.changed('f')`;
