@@ -12,6 +12,11 @@ program:
   env: []
   envFrom: []
 
+# Set these with `--set`, for one upgrade. The first lets a new version give other answers, or write other rows, in its dry run.
+acceptDifferences: false
+# A version that may run although it was refused or rolled back. Write it as a string.
+force: ""
+
 # 1, or 3 to 9. Up to five nodes vote.
 replicas: 3
 # No two nodes share a machine. Turn it off only to try things out.

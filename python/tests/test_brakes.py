@@ -129,7 +129,8 @@ def test_rollback_bars_the_bad_files_and_keeps_the_workflows_that_do_not_fit(
         assert "lacks the migration 2" in it.outrigger("rollback", code=1)
         assert "The tables keep the migration 2" in it.outrigger("rollback", "--force")
         assert it.call("note", text="x") == "old"
-        it.outrigger("upgrade")
+        assert "was rolled back" in it.outrigger("upgrade", code=1)
+        it.outrigger("upgrade", "--force")
         assert it.call("note", text="x") == "bad"
 
 

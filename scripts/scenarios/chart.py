@@ -25,13 +25,15 @@ from typing import Any
 import msgspec
 from harness.kubelet import Kubernetes, isolate, lacking, layer, libraries
 from harness.load import turns
+from harness.refused_migrations import REFUSED_MIGRATIONS, TAGS
 from harness.run import REPOSITORY, Run, begin, fail, skip, until
 
 CHART, SHOP = str(REPOSITORY / "packaging/chart"), REPOSITORY / "examples/shop"
 HOST, NODES = "shop.default.svc.cluster.local", "--selector=app.kubernetes.io/component=node"
 CLIENTS, STOCK, LIMIT_S = 4, 1_000_000, 300
 PAUSE = ["python3", "-c", "from signal import *; signal(SIGCHLD, SIG_IGN); pause()"]
-NOTES = "ALTER TABLE orders ADD note TEXT NOT NULL DEFAULT 'none'"
+NOTES = "ALTER TABLE orders ADD note TEXT NOT NULL DEFAULT 'none'; " + TAGS
+RULES = (SHOP / "shop.py").read_text().replace("    state: str\n", "    state: str\n    note: str\n")
 BROKEN = {"shop.py": "import no_such_package"}
 
 
@@ -196,10 +198,9 @@ class Shop:
         self.check("installed")
 
     def roll_out(self) -> None:
-        rules = (SHOP / "shop.py").read_text().replace("    state: str\n", "    state: str\n    note: str\n")
-        self.values["program"]["image"] = self.image("notes", {"shop.py": rules, "migrations/004.sql": NOTES})
+        self.values["program"]["image"] = self.image("notes", {"shop.py": RULES, "migrations/004.sql": NOTES})
         self.refused("an upgrade of its own", "upgrade", "--set=replicas=5")
-        self.helm("upgrade")
+        self.helm("upgrade", "--set=acceptDifferences=true")
         self.kubectl("rollout", "status", "statefulset/shop", f"--timeout={LIMIT_S}s")
         if "note" not in self.clients.query("orders", customer="0-0")[0]:
             fail("the rollout has ended before the switch")
@@ -209,7 +210,15 @@ class Shop:
     def break_and_roll_back(self) -> None:
         unique = {"migrations/004.sql": NOTES, "migrations/005.sql": "CREATE UNIQUE INDEX once ON orders (item)"}
         wrong = (SHOP / "shop.py").read_text().replace("INSERT INTO orders", "INSERT INTO order_list")
+        running = {"migrations/004.sql": NOTES, "shop.py": RULES}
+        differs = RULES.replace("item, customer, price, tx.now)", "item, customer, 2 * price, tx.now)")
+        # Each pod still has the value that has accepted the differences.
+        self.helm("upgrade")
+        self.settle()
         for name, changes, reason in [
+            ("missing", {"shop.py": RULES}, "lacks the migration"),
+            ("differs", {**running, "shop.py": differs}, "does other things"),
+            *((name, {**running, "migrations/005.sql": sql}, why) for name, sql, why in REFUSED_MIGRATIONS),
             ("broken", BROKEN, "no_such_package"),
             ("unique", unique, "UNIQUE constraint failed"),
             ("wrong", {"migrations/004.sql": NOTES, "shop.py": wrong}, "no such table"),
@@ -224,6 +233,25 @@ class Shop:
             self.kubernetes.command("helm", "rollback", "shop")
             self.settle()
             self.check(f"the image {name}, and its rollback", may_fail=False)
+
+    def keep_rolled_back_version_away(self) -> None:
+        def runs_it() -> bool:
+            return not self.tells("was rolled back", "status", "--all")
+
+        marked = {"migrations/004.sql": NOTES, "shop.py": RULES + "# Another version.\n"}
+        self.values["program"]["image"] = self.image("marked", marked)
+        self.helm("upgrade")
+        self.settle()
+        version = json.loads(self.outrigger("rollback", "--output=json"))["rolled_back"]
+
+        self.helm("upgrade", "--set=podAnnotations.restart=once")
+        self.settle()
+        if runs_it():
+            fail("the same image has brought back the version that was rolled back")
+        self.helm("upgrade", f"--set-string=force={version}")
+        self.settle()
+        wait("the forced version runs", runs_it)
+        self.check("a rollback, the same image, and its force", may_fail=False)
 
     def misspell(self) -> None:
         self.helm("upgrade", "--set=settings.quota_mb=5")
@@ -324,8 +352,8 @@ def main() -> None:
         shop = Shop(run)
         run.say("Kubernetes runs")
         faults = [
-            shop.break_and_roll_back, shop.misspell, shop.delete_all, shop.empty_first, shop.scale, shop.evict_two,
-            shop.new_key,
+            shop.break_and_roll_back, shop.keep_rolled_back_version_away, shop.misspell, shop.delete_all, shop.empty_first,
+            shop.scale, shop.evict_two, shop.new_key,
         ]
         for step in shop.install, shop.roll_out, *([] if run.given.short else faults), shop.restore:
             step()

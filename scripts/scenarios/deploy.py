@@ -31,6 +31,7 @@ from harness.hosts import DEBIAN, Host, Network, prepare_engine
 from harness.manual import follow_pages
 from harness.one_history import one_history
 from harness.project import Project
+from harness.refused_migrations import REFUSED_MIGRATIONS, TAGS
 from harness.run import Run, begin, count, fail, skip, until
 from harness.units import units
 from harness.web_site import web, web_typescript
@@ -111,6 +112,29 @@ def check_one_cluster(shop: Shop, hosts: list[Host]) -> None:
         fail(f"the hosts differ: {links} {nodes}")
 
 
+def keep_version(shop: Shop, hosts: list[Host]) -> None:
+    """Each kind of refusal leaves the hosts with their version."""
+
+    def refused(what: str, reason: str) -> None:
+        shop.deploy(what, code=1, says=reason)
+        shop.expect("1")
+        check_one_cluster(shop, hosts)
+
+    for name, sql, reason in REFUSED_MIGRATIONS:
+        shop.write("migrations/005_refused.sql", sql)
+        refused(f"a migration with a {name}", reason)
+    (shop.directory / "migrations/005_refused.sql").unlink()
+
+    migration = shop.read("migrations/004_note.sql")
+    (shop.directory / "migrations/004_note.sql").unlink()
+    refused("a missing migration", "lacks the migration")
+    shop.write("migrations/004_note.sql", migration)
+
+    shop.replace("app.py", '"load", Decimal(1)', '"load", Decimal(2)')
+    refused("other rows", "--accept-differences")
+    shop.replace("app.py", '"load", Decimal(2)', '"load", Decimal(1)')
+
+
 def changes(run: Run, network: Network) -> None:
     hosts = network.add(5)
     shop = Shop(run, network, "shop", hosts[:1])
@@ -122,9 +146,11 @@ def changes(run: Run, network: Network) -> None:
         shop.deploy("new code on one host", says="Calls without a failure: count")
         shop.list_hosts(hosts[:3])
         shop.deploy("from one host to three", says="3 of 3 voters")
-        shop.write("migrations/004_note.sql", "ALTER TABLE stock ADD COLUMN note TEXT AS ('x');")
+        note = "ALTER TABLE stock ADD COLUMN note TEXT AS ('x');"
+        shop.write("migrations/004_note.sql", note + TAGS)
         shop.deploy("a migration")
         shop.command("sql", "SELECT note FROM stock", "--remote", says="x")
+        keep_version(shop, hosts[:3])
         shop.lock_library("2", library("2"))
         shop.deploy("a library")
         shop.expect("2")
@@ -132,7 +158,11 @@ def changes(run: Run, network: Network) -> None:
         shop.expect("1")
         shop.append("production.env", "BANK_KEY\n")
         shop.variables["BANK_KEY"] = SECRET
-        shop.deploy("a secret, after a rollback", says="for the variable BANK_KEY")
+        said = shop.deploy("a secret, after a rollback", code=1, says="was rolled back")
+        if "for the variable BANK_KEY" not in said:
+            fail(f"the nodes were not restarted for the secret:\n{said}")
+        shop.expect("1", SECRET)
+        shop.deploy("the version that was rolled back", "--force")
         shop.expect("2", SECRET)
 
         shop.replace(

@@ -191,7 +191,7 @@ pub(crate) enum Verb {
     /// Let all nodes run the previous version of the program again
     ///
     /// It needs no files and no dry run. The tables stay as they are. The version that is taken back comes
-    /// again only with `upgrade`. A repetition changes nothing. Needs the role admin.
+    /// again only with `upgrade --force`. A repetition changes nothing. Needs the role admin.
     Rollback(super::brakes::Back),
     /// Drop the workflows, effects and timers that a bad version has created
     ///

@@ -236,6 +236,12 @@ impl Foreground {
             let state = readiness.look(&self.found.description).await;
             let reason = match switch.look(&self.found.description, state).await? {
                 State::Ready { leader } => {
+                    match switch.unused_files {
+                        // The tests of a script would pass against other code than the files have.
+                        Some(why) if self.detach => return Err(keeps_running(why)),
+                        Some(why) => print(&format!("warning: {why}\n")),
+                        None => {}
+                    }
                     self.wait_for_migrations().await;
                     return Ok(leader);
                 }

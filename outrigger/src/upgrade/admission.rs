@@ -3,10 +3,12 @@
 use std::io::{self, Write};
 
 use anyhow::Result;
+use protocol::machine::decisions::Until;
 use protocol::machine::versions::Version;
 use serde::{Deserialize, Serialize};
 
 use super::comparison::{OnDifference, Terms};
+use super::decisions::{self, Past};
 use super::nodes::Change;
 use super::objection::Objection;
 use super::{commits, dry_run};
@@ -42,47 +44,74 @@ impl Tried {
     }
 }
 
-/// Only `--force` passes an objection. The operator can also accept differences.
+/// Makes all checks. Only `--force` passes an objection, except that the operator can accept differences. Any other objection
+/// lasts, so that no restart brings the version.
 pub(super) async fn raise_or_pass(
     cluster: &Description,
     change: &Change,
     terms: Terms,
+) -> Result<Tried> {
+    check(cluster, change, terms, true).await
+}
+
+/// The checks that an upgrade without a dry run gets, too.
+pub(super) async fn check_without_dry_run(
+    cluster: &Description,
+    change: &Change,
+    terms: Terms,
+) -> Result<()> {
+    check(cluster, change, terms, false).await?.confirm().map(drop)
+}
+
+async fn check(
+    cluster: &Description,
+    change: &Change,
+    terms: Terms,
+    has_dry_run: bool,
 ) -> Result<Tried> {
     let Change { old, new, .. } = *change;
     if old == new {
         return Ok(Tried { old, new, needs_consent: false });
     }
 
-    check_migrations(cluster, change, terms).await?;
-    let outcome = Box::pin(dry_run::show(cluster, change, terms)).await;
+    // Without `--force`, the first objection ends the checks.
+    let past = Past::read(cluster, change).await?;
+    let mut objections = Vec::from_iter(past.is_rolled_back.then_some(Objection::RolledBack));
+    if terms.is_forced || objections.is_empty() {
+        objections.extend(commits::check_migrations(cluster, change).await.err());
+    }
+    if has_dry_run && (terms.is_forced || objections.is_empty()) {
+        objections.extend(Box::pin(dry_run::show(cluster, change, terms)).await.err());
+    }
 
     // A dry run objects to differences last, so no other objection hides behind this one.
-    let asks = terms.on_difference == OnDifference::Ask && !terms.is_forced;
-    let needs_consent = asks && matches!(outcome, Err(Objection::Differs));
-    if !needs_consent {
-        settle(outcome, cluster, change, terms).await?;
+    let differs = matches!(objections[..], [Objection::Differs]);
+    if let Some((reason, until)) = past.refusal(change) {
+        let is_ended = match until {
+            // The checks above have met its cause, or the nodes' own checks will.
+            Until::Passes => true,
+            Until::Accepted => differs || has_dry_run && terms.on_difference == OnDifference::Accept,
+            Until::Forced => false,
+        };
+        if !is_ended && (differs || objections.is_empty()) {
+            objections.insert(0, Objection::Refused { reason: reason.to_owned(), until });
+        }
     }
-    Ok(Tried { old, new, needs_consent })
-}
 
-/// The one check that an upgrade without a dry run gets, too.
-pub(super) async fn check_migrations(
-    cluster: &Description,
-    change: &Change,
-    terms: Terms,
-) -> Result<()> {
-    settle(commits::check_migrations(cluster, change).await, cluster, change, terms).await
-}
-
-async fn settle(
-    outcome: Result<(), Objection>,
-    cluster: &Description,
-    change: &Change,
-    terms: Terms,
-) -> Result<()> {
-    match outcome {
-        Ok(()) => Ok(()),
-        Err(objection) if terms.is_forced => objection.overrule(cluster, change).await,
-        Err(objection) => Err(objection.into_error(change.old)),
+    if terms.is_forced && !objections.is_empty() {
+        for objection in &objections {
+            objection.overrule(cluster, change).await?;
+        }
+        decisions::force(cluster, change).await?;
+    } else if let Some(objection) = objections.into_iter().next() {
+        // Before the question, because a node can crash while the operator reads.
+        if let Some(refusal) = objection.lasting() {
+            past.refuse(cluster, change, refusal).await?;
+        }
+        if matches!(objection, Objection::Differs) && terms.on_difference == OnDifference::Ask {
+            return Ok(Tried { old, new, needs_consent: true });
+        }
+        return Err(objection.into_error(old));
     }
+    Ok(Tried { old, new, needs_consent: false })
 }

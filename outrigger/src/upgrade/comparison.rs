@@ -382,8 +382,8 @@ impl Comparison {
     }
 
     pub(super) fn objection(&self) -> Option<Objection> {
-        if let Some(Failure { entries, is_of_new: true, text }) = &self.failure {
-            return Some(Objection::Fails { entries: name_entries(entries), shown: text.clone() });
+        if let Some(Failure { entries, is_of_new: true, .. }) = &self.failure {
+            return Some(Objection::Fails { entries: name_entries(entries) });
         }
         let compared = self.differences.compared;
         (self.late > 0 && compared < FEWEST_COMMANDS)

@@ -9,6 +9,7 @@
 //! | [`recorded_changes`] | the same for the rows, timers, effects and workflows that differ |
 //! | [`commits`] | whether a version is an old one: by its migrations, and by its commit |
 //! | [`admission`], [`objection`] | why a trial ends an upgrade; `--force` |
+//! | [`decisions`] | keeps a refusal in the log, and ends it |
 //! | [`replay_check`] | replays the workflows that wait with the new version |
 //! | [`probe`] | `upgrade --check`, which an orchestrator runs after a start |
 //! | [`switch`] | offers a version, and waits until the cluster runs it |
@@ -23,6 +24,7 @@ mod admission;
 pub(crate) mod check;
 pub(crate) mod commits;
 mod comparison;
+mod decisions;
 pub(crate) mod deployed;
 mod differences;
 mod dry_run;
@@ -44,18 +46,21 @@ mod waiting;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use protocol::machine::versions::Version;
 
 pub(crate) use self::comparison::OnDifference;
 use self::comparison::Terms;
+use self::decisions::Past;
 use self::nodes::Change;
+use self::objection::Objection;
 pub(crate) use self::snapshot::{client_at, take_snapshot};
 use self::switch::Outcome;
 use protocol::client::operator::{Operator, Request};
 use raft_client::Options;
 
+use crate::os::error::usage;
 use crate::os::output::print;
 use crate::os::shell::{invoked_as, with_paths};
 use crate::os::waiting::runtime;
@@ -81,10 +86,12 @@ pub(crate) struct Upgrade {
     /// as with --dry-run
     #[arg(long, conflicts_with_all = ["dry_run", "recompute", "program"])]
     check: bool,
-    /// Switch although the dry run objects. The log says who did it. The new version must still start on
-    /// each node, and load the state
-    #[arg(long, conflicts_with_all = ["dry_run", "check", "program"])]
-    force: bool,
+    /// Switch although the dry run objects, or the version was refused or rolled back. The log says who did
+    /// it. The new version must still start on each node, and load the state. With a VERSION, which --check
+    /// needs, it counts only for that version
+    #[arg(long, value_name = "VERSION", require_equals = true, value_parser = parse_version, conflicts_with = "dry_run")]
+    #[allow(clippy::option_option, reason = "a flag whose value is optional")]
+    force: Option<Option<Version>>,
     /// For scripts of release 0.1.22, which also expect it to stop a cluster of `outrigger dev`
     #[arg(long, hide = true, conflicts_with_all = ["recompute", "program"])]
     strict: bool,
@@ -111,12 +118,23 @@ pub(crate) fn parse_time(text: &str) -> Result<Duration> {
     Ok(time)
 }
 
+fn parse_version(text: &str) -> Result<Version> {
+    Version::parse(text).context("a version has 16 hexadecimal digits, as in `outrigger log`")
+}
+
 pub(crate) fn upgrade(upgrade: &Upgrade) -> Result<ExitCode> {
+    if upgrade.check && upgrade.force == Some(None) {
+        return Err(usage(
+            "a probe also runs for later versions, so name the one to pass: --check --force=VERSION",
+        ));
+    }
+
     let mut found = upgrade.cluster.find()?;
     runtime()?.block_on(async {
         if upgrade.check {
-            let terms = upgrade.terms(&found.description);
-            return probe::run(&found.description, terms).await.map(|()| ExitCode::SUCCESS);
+            let terms = upgrade.terms(&found.description, None);
+            let checked = probe::run(&found.description, terms, upgrade.force.flatten()).await;
+            return checked.map(|()| ExitCode::SUCCESS);
         }
         // Otherwise they would count as broken, and their state would not be saved.
         cluster_readiness::wait_for_starting(&found.description).await;
@@ -161,8 +179,7 @@ pub(crate) async fn upgrade_saved(cluster: &Description) -> Result<()> {
     if change.needs_switch() {
         let terms =
             Terms { is_of_author: true, on_difference: OnDifference::Accept, ..Terms::default() };
-        let tried = dry_run::show(cluster, &change, terms).await;
-        tried.map_err(|objection| objection.into_error(change.old))?;
+        admission::raise_or_pass(cluster, &change, terms).await?.confirm()?;
         return switch::run(cluster, &change, false, "restore the files").await.map(drop);
     }
     // This withdraws the offer of other files.
@@ -199,11 +216,22 @@ impl Upgrade {
     }
 
     async fn switch(&self, found: &mut RunningSupervisor, change: &Change) -> Result<()> {
-        let terms = self.terms(&found.description);
+        let terms = self.terms(&found.description, Some(change.new));
+        if !self.dry_run
+            && !terms.is_forced
+            && change.old != change.new
+            && Past::read(&found.description, change).await?.is_rolled_back
+        {
+            // Those files stay installed until somebody corrects them, and a new library or release must not wait for that.
+            print(
+                "The files have a version that was rolled back. The nodes are restarted on the cluster's version.\n",
+            );
+            restart::one_by_one(found, &[], !self.recompute).await?;
+            return Err(Objection::RolledBack.into_error(change.old));
+        }
+
         if self.recompute {
-            if change.old != change.new {
-                admission::check_migrations(&found.description, change, terms).await?;
-            }
+            admission::check_without_dry_run(&found.description, change, terms).await?;
             comparison::show_recomputed(change).await?;
         } else {
             admission::raise_or_pass(&found.description, change, terms).await?.confirm()?;
@@ -215,7 +243,7 @@ impl Upgrade {
             print(NOTHING_CHANGED);
             return Ok(());
         }
-        let way_back = if probe::brakes(&found.description, change).await.is_some_and(|it| it.1) {
+        let way_back = if change.nodes.iter().any(comparison::has_tables) {
             format!("{} rollback{}", invoked_as(), self.cluster.as_flag())
         } else {
             format!("restore the files, and run `{}` again", self.as_command())
@@ -246,18 +274,25 @@ impl Upgrade {
         // The nodes may have switched by themselves, when the last one started.
         let change = change.map(|change| Change { old: old.unwrap_or(change.old), ..change });
         let Some(change) = change.filter(Change::needs_switch) else { return Ok(()) };
+        let way_back = format!("{} -- {}", self.as_command(), old_command.unwrap_or_default());
+        let terms = self.terms(&found.description, Some(change.new));
+        let checked = admission::check_without_dry_run(&found.description, &change, terms).await;
+        checked.map_err(|error| {
+            anyhow!("{error}\nThe nodes keep the new command. To give them the old one: {way_back}")
+        })?;
+
         if self.recompute {
             comparison::show_recomputed(&change).await?;
         } else {
             print(
-                "A new command gets no dry run: no old command, timer or effect was tried with it, and it may lack migrations.\n",
+                "A new command gets no dry run: no old command, timer or effect was tried with it.\n",
             );
         }
-        let way_back = format!("{} -- {}", self.as_command(), old_command.unwrap_or_default());
         switch::run(&found.description, &change, self.recompute, &way_back).await.map(drop)
     }
 
-    fn terms(&self, cluster: &Description) -> Terms {
+    /// Only the terms for a `new` version can be forced.
+    fn terms(&self, cluster: &Description, new: Option<Version>) -> Terms {
         // The author of a program changes its behaviour all day, so a cluster of `dev` only shows the differences.
         let accepts = self.accept_differences || cluster.is_whole_cluster && !self.strict;
         let mut on_difference = OnDifference::of_operator(accepts);
@@ -268,7 +303,8 @@ impl Upgrade {
 
         Terms {
             limit: self.trial_time.unwrap_or(Terms::default().limit),
-            is_forced: self.force,
+            is_forced: new.is_some()
+                && self.force.is_some_and(|named| named.is_none() || named == new),
             is_of_author: false,
             on_difference,
         }

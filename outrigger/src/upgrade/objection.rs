@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 use protocol::client::operator::{Operator, Request};
 use protocol::internal::this_user;
+use protocol::machine::decisions::Until;
 use protocol::machine::versions::Version;
 use raft_client::Options;
 
@@ -19,9 +20,9 @@ const NOTE_LIMIT: Duration = Duration::from_secs(20);
 /// The first line of each says enough for the log.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Objection {
-    /// Where the old version answers. `shown` has the command and both answers.
+    /// Where the old version answers.
     #[error("the new version fails at {entries}")]
-    Fails { entries: String, shown: String },
+    Fails { entries: String },
     #[error("the time of the dry run ran out after {} of {}", .compared, commands(*.all))]
     OutOfTime { compared: usize, all: usize },
     /// It does not start, or cannot take over a state.
@@ -42,6 +43,11 @@ pub(super) enum Objection {
     /// Such as `the migration 002_frozen`.
     #[error("the new version lacks {0}, which the running one has")]
     Lacks(String),
+    #[error("the new version was rolled back")]
+    RolledBack,
+    /// With the reason that the log has.
+    #[error("the new version was refused before: {reason}")]
+    Refused { reason: String, until: Until },
     #[error("no node has said whether the new version has all migrations: {0}")]
     Untried(String),
     #[error("{0}")]
@@ -85,6 +91,13 @@ impl Objection {
                 "{self}. Their receiver would take a repetition for a new request, and might charge twice.\n\
                  The cluster keeps version {old}. Keep the key. If no earlier call can be repeated any more, `upgrade --force` passes it."
             ),
+            Self::RolledBack => anyhow!(
+                "{self}, and the files of the program still have it.\nThe cluster keeps version {old}. Correct the files, or put the \
+                 earlier ones back. If you want that version again, `upgrade --force` brings it back."
+            ),
+            Self::Refused { until, .. } => {
+                anyhow!("{self}.\nThe cluster keeps version {old}. {}.", until.advice())
+            }
             Self::Untried(_) => {
                 anyhow!("{self}. Nothing was changed. Try again, or pass it with `upgrade --force`")
             }
@@ -94,25 +107,31 @@ impl Objection {
         }
     }
 
-    /// Returns the text for those who have not seen the output, unless a repetition is as good as this trial.
-    pub(super) fn lasting(&self) -> Option<String> {
-        match self {
-            Self::Fails { shown, .. } => Some(format!("{self}:\n{}", shown.trim_end())),
-            Self::OutOfTime { .. } => Some(format!(
-                "{self}. On this node, run `outrigger upgrade --trial-time 10m`, or `outrigger upgrade --force`"
-            )),
-            Self::Differs => Some(format!(
-                "{self}. On this node, `outrigger upgrade --dry-run` shows the differences, and `outrigger upgrade --accept-differences` accepts them"
-            )),
-            Self::Workflows(_)
-            | Self::Breaks(_)
-            | Self::OtherKey(_)
-            | Self::OfEarlierRelease(_)
-            | Self::Lacks(_) => Some(self.to_string()),
-            Self::Unusable(_) | Self::Untried(_) | Self::NoRoom(_) | Self::Unreadable { .. } => {
-                None
+    /// Returns the reason for the log, and what ends the refusal. `None` if the objection says nothing new about the version.
+    pub(super) fn lasting(&self) -> Option<(String, Until)> {
+        let text = self.to_string();
+        // Details follow a colon or a line break, and can quote arguments or rows.
+        let head =
+            |line: &str| line.split([':', '\n']).next().unwrap_or_default().trim().to_owned();
+        Some(match self {
+            Self::Lacks(_) => (text, Until::Passes),
+            Self::Unusable(_) | Self::Workflows(_) | Self::OfEarlierRelease(_) => {
+                (head(&text), Until::Passes)
             }
-        }
+            Self::Differs => (text, Until::Accepted),
+            Self::OtherKey(_) => (text, Until::Forced),
+            Self::Fails { .. } => (head(&text), Until::Forced),
+            Self::Breaks(lines) => {
+                let first = lines.lines().next().map_or_default(head);
+                (format!("{}. {first}", head(&text)), Until::Forced)
+            }
+            Self::RolledBack
+            | Self::Refused { .. }
+            | Self::OutOfTime { .. }
+            | Self::Untried(_)
+            | Self::NoRoom(_)
+            | Self::Unreadable { .. } => return None,
+        })
     }
 
     /// Writes into the log who passes this objection.

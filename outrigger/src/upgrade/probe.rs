@@ -1,30 +1,42 @@
 //! `upgrade --check`. A node tries changed files by itself, but gives them no command. This does.
 //!
-//! An orchestrator repeats it until it passes, and by then the newest commands are others. So a
-//! failure holds until the node starts again, perhaps with other libraries. Even then, the node
-//! offers that version only after a check has passed.
+//! An orchestrator repeats it until it passes, and by then the newest commands are others. So a failure is
+//! [a refusal](super::decisions), which a later dry run ends only if it meets the same cause again.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use protocol::client::operator::{Operator, Request};
-use protocol::machine::versions::FailedCheck;
-use protocol::tables::brakes::Brakes;
+use protocol::machine::decisions::{Decision, Outcome, Until};
+use protocol::machine::versions::Version;
 use raft_client::Options;
 
-use super::comparison::Terms;
-use super::dry_run;
-use super::nodes::{self, Change, Node};
+use super::admission;
+use super::comparison::{OnDifference, Terms};
+use super::decisions::{self, Past};
+use super::nodes::{Change, Node};
 use super::objection::Objection;
 use crate::supervisor::control::Description;
 
-pub(super) async fn run(cluster: &Description, terms: Terms) -> Result<()> {
-    if let Some(obstacle) = obstacle(cluster).await? {
-        if !nodes::ask_all(cluster).await.iter().any(|node| is_of_earlier_start(&obstacle, node)) {
-            bail!(obstacle);
+/// `forced`: the version that may run in spite of any refusal.
+pub(super) async fn run(
+    cluster: &Description,
+    terms: Terms,
+    forced: Option<Version>,
+) -> Result<()> {
+    let obstacle = obstacle(cluster).await?;
+    let may_pass = match &obstacle {
+        Some(obstacle) => {
+            forced.is_some_and(|it| obstacle.contains(&it.to_string()))
+                || decisions::is_named_in(cluster, obstacle).await
         }
-        compare(cluster, terms).await?;
-        bail!("the program's files have passed this time. The node tries them now");
+        None => true,
+    };
+    if may_pass
+        && let Some(change) = Change::read(cluster).await?
+        && compare(cluster, &change, terms, forced).await?
+    {
+        bail!("version {} is no longer refused. The node tries it now", change.new);
     }
-    compare(cluster, terms).await
+    obstacle.map_or(Ok(()), |obstacle| bail!(obstacle))
 }
 
 /// Returns why `health --rollout` fails.
@@ -39,13 +51,13 @@ async fn obstacle(cluster: &Description) -> Result<Option<String>> {
     Ok(None)
 }
 
-fn is_of_earlier_start(obstacle: &str, node: &Node) -> bool {
-    FailedCheck::read(&node.description.directory)
-        .is_some_and(|failed| failed.boot != node.status.boot && obstacle.ends_with(&failed.reason))
-}
-
-async fn compare(cluster: &Description, terms: Terms) -> Result<()> {
-    let Some(change) = Change::read(cluster).await? else { return Ok(()) };
+/// Returns whether it has ended a refusal. The node must then try the version, before the rollout goes on.
+async fn compare(
+    cluster: &Description,
+    change: &Change,
+    terms: Terms,
+    forced: Option<Version>,
+) -> Result<bool> {
     // After a failed switch, the nodes offer the cluster's version, whatever their files are. An
     // operator has offered the new one only after its trial, or in spite of it.
     let is_settled = |node: &Node| {
@@ -54,31 +66,38 @@ async fn compare(cluster: &Description, terms: Terms) -> Result<()> {
             it.version == change.old || it.version == change.new && it.by_operator
         })
     };
-    // The nodes do not offer the files of a version that was rolled back.
-    let is_barred =
-        brakes(cluster, &change).await.is_some_and(|it| it.0.barred.contains(&change.new));
-    if change.old == change.new || change.nodes.iter().all(is_settled) || is_barred {
-        return Ok(());
+    if change.old == change.new || change.nodes.iter().all(is_settled) {
+        return Ok(false);
     }
-    let outcome = dry_run::show(cluster, &change, terms).await;
-    for Node { description, status, .. } in &change.nodes {
-        let directory = &description.directory;
-        let noted = match outcome.as_ref().map_err(Objection::lasting) {
-            Ok(()) => FailedCheck::remove(directory),
-            Err(Some(reason)) => FailedCheck::write(directory, change.new, status.boot, reason),
-            Err(None) => Ok(()),
-        };
-        noted.with_context(|| format!("cannot note the result in {}", directory.display()))?;
-    }
-    outcome.map_err(|objection| objection.into_error(change.old))
-}
 
-/// Also returns whether the cluster can be rolled back.
-pub(super) async fn brakes(cluster: &Description, change: &Change) -> Option<(Brakes, bool)> {
-    let Options { credentials, timeout, .. } = cluster.client_options();
-    let Node { description, .. } = change.nodes.first()?;
-    let node =
-        Operator::connect(&description.endpoint(), credentials.as_ref(), 0, timeout).await.ok()?;
-    let brakes = node.call(&Request::Brakes, timeout).await.ok()?;
-    Some((brakes, state_machine::bytes_of_tables(&description.directory).is_some()))
+    let past = Past::read(cluster, change).await?;
+    let refusal = past.refusal(change);
+    if let Some(Decision { outcome: Outcome::Forced, replaces, .. }) = past.decision {
+        // The flag stays in the probe of each pod, and must not undo a later rollback.
+        if past.is_rolled_back || replaces == change.old {
+            return Ok(false);
+        }
+    }
+    if forced == Some(change.new) {
+        let is_logged = decisions::force(cluster, change).await?;
+        return Ok(is_logged || refusal.is_some());
+    }
+    // The nodes do not offer the files of a version that was rolled back, and serve with the cluster's version.
+    if past.is_rolled_back {
+        return Ok(false);
+    }
+
+    let can_end =
+        if terms.on_difference == OnDifference::Accept { Until::Accepted } else { Until::Passes };
+    if let Some((reason, until)) = refusal.filter(|(_, until)| *until > can_end) {
+        let objection = Objection::Refused { reason: reason.to_owned(), until };
+        bail!(
+            "{}\nThe new version is {}. `outrigger upgrade --dry-run` repeats its dry run.",
+            objection.into_error(change.old),
+            change.new
+        );
+    }
+    admission::raise_or_pass(cluster, change, terms).await?.confirm()?;
+    decisions::end_refusal(cluster, change).await?;
+    Ok(refusal.is_some())
 }

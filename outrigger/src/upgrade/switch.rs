@@ -12,7 +12,7 @@ use state_machine::bytes_of_tables;
 use tokio::task::JoinSet;
 
 use super::nodes::{self, Change, Kept, Node};
-use super::{INTERVAL, STALL_LIMIT};
+use super::{INTERVAL, STALL_LIMIT, decisions};
 use crate::os::output::print;
 use crate::supervisor::cluster_readiness::CatchUp;
 use crate::supervisor::control::Description;
@@ -36,6 +36,7 @@ pub(super) async fn run(
     recompute: bool,
     way_back: &str,
 ) -> Result<Outcome> {
+    decisions::end_refusal(cluster, change).await?;
     let mut wait = Wait::new(change);
     for node in &change.nodes {
         wait.offer(node, recompute).await?;

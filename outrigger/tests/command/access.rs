@@ -198,6 +198,7 @@ const CALLS: &[(&str, Reach)] = &[
     (r#""access""#, Admin),
     (r#""change-access", "change": {"revoke-name": ["nobody", 0]}"#, Admin),
     (r#""force-upgrade", "version": 1, "user": "u", "objection": "o""#, Admin),
+    (r#""decide", "decision": {"version": 1, "replaces": 2, "outcome": "passed"}"#, Admin),
     (r#""entries", "from": 1"#, Admin),
     (r#""entries-to-archive", "from": 1"#, Admin),
     (r#""version-files", "version": 1"#, Admin),

@@ -2,15 +2,12 @@
 
 use std::fs;
 
-use protocol::client::health::connect_monitor;
-use protocol::wire::Credentials;
-
 use crate::harness::cluster::Cluster;
 use crate::harness::command::{is_installed, run, succeed};
 use crate::harness::plain_http::ask;
 use crate::harness::ports::GOSSIP;
 use crate::harness::settings::{LOYAL, SMALL};
-use crate::harness::wait::{PATIENCE, wait_until};
+use crate::harness::wait::wait_until;
 
 const EXAMPLE: &str = include_str!("../../../examples/python/tables_without_library.py");
 const DIRECTORY: &str = r#"
@@ -178,46 +175,43 @@ fn upgrade(cluster: &Cluster, node: usize, flag: &str) -> (bool, String) {
 }
 
 #[tokio::test]
-async fn slow_failed_check_holds_back_the_switch_until_one_passes_after_a_restart() {
+async fn slow_failed_check_holds_back_the_switch_with_its_files_on_any_nodes_until_it_is_forced() {
     if !is_installed("python3") {
         return;
     }
     let mut cluster = counts(3).await;
+    super::levels::wait_for_level(&cluster, 3);
     cluster.succeed(1, &["submit", r#"add {"name": "tea"}"#]);
     // The file stands for a library in the image, which is no part of the version.
     let library = cluster.path("library");
     let needs_library = format!("import os\nif not os.path.exists('{library}'): {FAILS}");
-    let fails = |cluster: &Cluster| {
-        let (passes, text) = upgrade(cluster, 3, "--check");
-        !passes && text.contains("the new version fails at entry")
+    let reason = "the new version fails at entry";
+    let fails = |cluster: &Cluster, node| {
+        let (passes, text) = upgrade(cluster, node, "--check");
+        !passes && text.contains(reason)
     };
     deploy(&mut cluster, 3, "", &needs_library);
-    wait_until("the check fails", || fails(&cluster));
+    wait_until("the check fails", || fails(&cluster, 3));
     fs::write(&library, "").unwrap();
-    until_held(&cluster, 3, "the new version fails at entry");
-    assert!(fails(&cluster), "only a new start gets a new check");
-    for (limit, sees_command) in [(&[][..], true), (&["--call", "count"], false)] {
-        let token = cluster.succeed(1, &[&["token", "read", "--name", "web"], limit].concat());
-        let credentials = Credentials::from_token(&token.trim().parse().unwrap());
-        let node = connect_monitor(&cluster.endpoint(3), Some(&credentials), PATIENCE).await;
-        let program = node.unwrap().client.program(tarpc::context::current()).await.unwrap();
-        assert_eq!(format!("{program:?}").contains("tea"), sees_command, "{program:?}");
-        let endpoint = cluster.address(3, crate::harness::ports::RAFT);
-        let told = run(&["--endpoints", &endpoint, "--token", token.trim(), "health", "--rollout"]);
-        assert_eq!((told.0, told.1.contains("tea")), (false, sees_command), "{told:?}");
-    }
+
+    // The log has the refusal, so the other nodes know it without a check of their own.
     for node in [3, 2, 1] {
         deploy(&mut cluster, node, "", &needs_library);
+        until_held(&cluster, node, reason);
+        assert!(fails(&cluster, node), "a check that would pass now ends no refusal");
+        assert_eq!(cluster.succeed(node, &["query", r#"count {"name": "tea"}"#]), "1");
     }
-    for node in [1, 2] {
-        until_passes(&cluster, node);
-    }
-    until_held(&cluster, 3, "the new version fails at entry");
-    let has_switched =
-        || upgrade(&cluster, 1, "--dry-run").1.contains("have the cluster's version");
-    assert!(!has_switched());
-    wait_until("the check passes", || upgrade(&cluster, 3, "--check").0);
-    wait_until("the cluster switches", has_switched);
+    assert!(upgrade(&cluster, 1, "--dry-run").1.contains("was refused before"));
+    let (_, held) = cluster.ask(3, &["health", "--rollout"]);
+    assert!(!held.contains("tea"), "each client may read the reason: {held}");
+
+    let version = &held.split("version ").nth(1).unwrap()[..16];
+    let force = format!("--force={version}");
+    let directory = cluster.directory(3);
+    wait_until("the check passes", || run(&["upgrade", "--check", &force, "--data", &directory]).0);
+    wait_until("the cluster switches", || {
+        upgrade(&cluster, 1, "--dry-run").1.contains("have the cluster's version")
+    });
 }
 
 #[tokio::test]

@@ -73,7 +73,17 @@ spec:
         - {name: raft, containerPort: 6004}
       # Also gives the newest commands to a new version. Until it passes, a restart would not help.
       startupProbe:
-        exec: {command: [/usr/local/bin/outrigger, upgrade, --check]}
+        exec:
+          command:
+            - /usr/local/bin/outrigger
+            - upgrade
+            - --check
+            {{- if .Values.acceptDifferences }}
+            - --accept-differences
+            {{- end }}
+            {{- with .Values.force }}
+            - --force={{ . }}
+            {{- end }}
         periodSeconds: 2
         timeoutSeconds: 3600
         failureThreshold: 1000000

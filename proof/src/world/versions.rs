@@ -96,7 +96,7 @@ impl VersionLink {
 
     fn trial(&self) -> Option<Trial> {
         let ((offer, replaces, _), outcome) = self.subject.zip(self.outcome.clone())?;
-        Some(Trial { offer, replaces, outcome })
+        Some(Trial { offer, replaces, outcome, lacks: Vec::new() })
     }
 }
 

@@ -13,6 +13,7 @@ use super::access::Change;
 use super::archive::ArchiveNote;
 use super::backups::BackupNote;
 use crate::compat::Worded;
+use crate::machine::decisions::Decision;
 use crate::machine::timers::{Listing, Selection};
 use crate::machine::versions::Version;
 use crate::tables::lineage::{Commit, Succession};
@@ -116,6 +117,8 @@ pub enum Request {
     NoteCommit { version: Version, commit: Commit },
     /// Tells what is wrong with the machine of this node, if anything. `status` shows that as a warning.
     NoteHost { warning: Option<String> },
+    /// Writes into the log that a version is refused, or that its refusal ends. The decision is internal.
+    Decide { decision: Decision },
 }
 
 /// What a node whose results differ asks of the leader. It repeats that as long as it is due.

@@ -22,6 +22,8 @@
 
 pub mod agenda;
 mod capabilities;
+#[cfg_attr(not(clippy), doc(hidden))]
+pub mod decisions;
 pub mod entries;
 mod errors;
 #[cfg_attr(not(clippy), doc(hidden))]

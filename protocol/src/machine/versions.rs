@@ -10,6 +10,7 @@ use std::{fmt, fs, io};
 
 use serde::{Deserialize, Serialize};
 
+use super::decisions::Until;
 use crate::compat::Worded;
 use crate::text_file;
 use crate::wire::{self, ConnectError, Connection, Endpoint, Hello, Io, ServeError, Service};
@@ -75,17 +76,19 @@ pub struct Offer {
     pub number: u64,
 }
 
-/// A version that has failed at a command in `outrigger upgrade --check`. While this file is in the
-/// directory of a node, only an operator can offer that version there.
+/// A refusal that the log has not taken: the cluster was below the [level of decisions](super::decisions::LEVEL), or had no
+/// leader. While this file is in the directory of a node, only an operator can offer that version there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FailedCheck {
     /// Its checksum.
     pub version: Version,
-    /// The start of `raft` during which it has failed.
+    /// The start of `raft` during which it has failed. A node of 0.1.22 reads no file without it.
     pub boot: u64,
-    /// The command, and what has happened.
+    /// As the log would have it.
     pub reason: String,
+    /// What ends the refusal.
+    #[serde(default)]
+    pub until: Until,
 }
 
 impl FailedCheck {
@@ -100,9 +103,8 @@ impl FailedCheck {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn write(node: &Path, version: Version, boot: u64, reason: String) -> io::Result<()> {
-        let text = serde_json::to_string(&Self { version, boot, reason })?;
-        text_file::replace(&node.join(Self::FILE), &text)
+    pub fn write(&self, node: &Path) -> io::Result<()> {
+        text_file::replace(&node.join(Self::FILE), &serde_json::to_string(self)?)
     }
 
     /// Lets the node offer its files again.

@@ -27,7 +27,7 @@ pub struct Brakes {
     pub resumed_at: u64,
     /// The versions that have run before the present one, the oldest first.
     pub earlier: Vec<Version>,
-    /// The versions that were rolled back. Only an operator's `upgrade` brings one back.
+    /// The versions that were rolled back. Only an operator's `upgrade --force` brings one back.
     pub barred: Vec<Version>,
     /// Whether the present version has come by a rollback.
     pub is_rolled_back: bool,

@@ -1,4 +1,4 @@
-//! Where a service comes from, and what has come after it: the commit of each version, and the cluster that has replaced this one.
+//! Where a service comes from, and what has come after it: the commit of each version, the refused versions, and the cluster that has replaced this one.
 //!
 //! A restore with `--replaces` leaves a [note](Succession) in the archive of the old cluster. When the old leader finds it, an entry
 //! raises the *fence*: the cluster refuses writes, and performs no effects. Snapshots contain [`Lineage`] as JSON, so a new field needs a default.
@@ -10,10 +10,11 @@ use serde::{Deserialize, Serialize};
 use crate::client::log::utc;
 use crate::client::{DeclineCode, SubmitError};
 use crate::compat::REPLACED;
+use crate::machine::decisions::Decision;
 use crate::machine::failure::one_line;
 use crate::machine::versions::Version;
 
-/// So many commits, and so many overruled notes, are remembered.
+/// So many commits, so many decisions, and so many overruled notes are remembered.
 const MAX_KEPT: usize = 64;
 const MAX_TEXT_BYTES: usize = 200;
 const SHOWN_DIGITS: usize = 10;
@@ -28,6 +29,9 @@ pub struct Lineage {
     pub overruled: Vec<String>,
     /// The oldest first.
     pub commits: Vec<(Version, Commit)>,
+    /// The last one for each version, the oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub decisions: Vec<Decision>,
 }
 
 /// The note of a restore.
@@ -69,6 +73,8 @@ pub enum Change {
     },
     /// A version was made from this commit.
     Commit(Version, Commit),
+    /// A version is refused, or a refusal ends.
+    Decision(Decision),
 }
 
 /// Returns a text of a client as the log and a terminal can take it.
@@ -97,12 +103,22 @@ impl Lineage {
                 self.commits.push((*version, commit.clone()));
                 keep_newest(&mut self.commits);
             }
+            Change::Decision(decision) => {
+                self.decisions.retain(|known| known.version != decision.version);
+                self.decisions.push(decision.clone());
+                keep_newest(&mut self.decisions);
+            }
         }
     }
 
     /// Whether an admin has said that this note does not count.
     pub fn is_overruled(&self, note: &Succession) -> bool {
         self.overruled.contains(&note.id)
+    }
+
+    /// Returns the last decision about a version.
+    pub fn decision_about(&self, version: Version) -> Option<&Decision> {
+        self.decisions.iter().find(|known| known.version == version)
     }
 
     /// Returns where a version has come from.
@@ -145,6 +161,7 @@ impl fmt::Display for Change {
                 write!(f, "{} overrules the note {} of a restore", safe(user), safe(note))
             }
             Self::Commit(version, commit) => write!(f, "version {version} is {commit}"),
+            Self::Decision(decision) => decision.fmt(f),
         }
     }
 }
@@ -183,6 +200,26 @@ mod tests {
         for change in serde_json::from_str::<Vec<Change>>(changes).unwrap() {
             lineage.fold(&change);
         }
+        assert_eq!(serde_json::to_string(&lineage).unwrap(), folded);
+    }
+
+    /// Snapshots and logs contain these bytes. Never change them.
+    #[test]
+    fn last_decision_about_each_version_keeps_its_json() {
+        let decisions = [
+            r#"{"version":2,"replaces":1,"outcome":{"refused":{"reason":"a","until":"accepted"}}}"#,
+            r#"{"version":3,"replaces":1,"outcome":{"refused":{"reason":"b","until":"passes"}}}"#,
+            r#"{"version":4,"replaces":1,"outcome":"forced"}"#,
+            r#"{"version":2,"replaces":1,"outcome":"passed"}"#,
+        ];
+
+        let mut lineage = Lineage::default();
+        for decision in decisions {
+            lineage.fold(&serde_json::from_str(&format!(r#"{{"decision":{decision}}}"#)).unwrap());
+        }
+        let kept = decisions[1..].join(",");
+        let folded =
+            format!(r#"{{"fence":null,"overruled":[],"commits":[],"decisions":[{kept}]}}"#);
         assert_eq!(serde_json::to_string(&lineage).unwrap(), folded);
     }
 }

@@ -9,6 +9,7 @@ use std::fmt;
 use bytes::{BufMut, Bytes, BytesMut};
 use protocol::client::access::Change;
 use protocol::level::{FLOOR, Level};
+use protocol::machine::decisions;
 use protocol::machine::versions::Version;
 use protocol::tables::lineage;
 use serde::{Deserialize, Serialize};
@@ -58,6 +59,7 @@ impl Tagged {
     /// The lowest level at which this entry is written.
     pub(crate) fn level(&self) -> Level {
         match self {
+            Self::Lineage(lineage::Change::Decision(_)) => decisions::LEVEL,
             Self::Results(_)
             | Self::Unproven { .. }
             | Self::Void { .. }

@@ -135,4 +135,6 @@ pub struct Trial {
     pub replaces: Version,
     /// The error is text for operators.
     pub outcome: Worded<()>,
+    /// The migrations of the tables that the old version has, and the new one lacks.
+    pub lacks: Vec<String>,
 }

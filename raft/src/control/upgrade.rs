@@ -1,6 +1,7 @@
 //! Switches the cluster to another version of the program: which one this node is ready for, the
 //! entry that switches, and what a node does that cannot follow.
 
+use protocol::machine::decisions::{Decision, Outcome};
 use protocol::machine::versions::{Offer, ProgramStatus, Stage, Version};
 
 use super::actions::{Actions, OwnEntry};
@@ -99,7 +100,41 @@ fn candidate(view: &View<'_>) -> Result<Wish, Stage> {
         let trial = trial.as_ref().filter(is_ours).ok_or(Stage::Trying)?;
         trial.outcome.clone().map_err(Stage::Refused)?;
     }
+    // The command of an operator has read the log, and has made these checks.
+    if let Some(reason) = refusal(view, version).filter(|_| !by_operator) {
+        return Err(Stage::Refused(reason));
+    }
     Ok(Wish { version, replaces, recompute })
+}
+
+/// Returns why this node must not offer a version that it has found by itself.
+fn refusal(view: &View<'_>, version: Version) -> Option<String> {
+    // A loaded cluster has no version yet, and needs one.
+    let present = newest(view).filter(|present| *present != version)?;
+    // No entry runs until the nodes have gone back from migrations that fail.
+    let failed = view.sessions.resolution().filter(|it| it.unfit.is_some());
+    if failed.is_some_and(|it| it.brakes.earlier.last() == Some(&version)) {
+        return None;
+    }
+
+    match view.lineage().decision_about(version) {
+        Some(decision @ Decision { outcome: Outcome::Refused { until, .. }, .. }) => {
+            return Some(format!("{decision}. {}", until.advice()));
+        }
+        Some(Decision { outcome: Outcome::Forced, replaces, .. }) if *replaces == present => {
+            return None;
+        }
+        Some(_) | None => {}
+    }
+
+    let trial = view.reports.files.as_ref()?.trial.as_ref()?;
+    (trial.offer.version == version && !trial.lacks.is_empty()).then(|| {
+        format!(
+            "version {version} lacks {}, which the running one has. Merge the newer files. If you mean to go back, run \
+             `outrigger upgrade --force`",
+            trial.lacks.join(", ")
+        )
+    })
 }
 
 /// Whether this node has found the files of a version that was rolled back, and no operator wants it again.

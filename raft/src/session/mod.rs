@@ -20,6 +20,7 @@
 //!
 //! Snapshots contain the table as a [`SessionTable`].
 
+mod decisions;
 mod fence;
 mod proofs;
 mod resolution;
@@ -225,13 +226,17 @@ impl Sessions {
         } else if let Tagged::Access(change) = entry {
             Arc::make_mut(&mut self.table.access).fold(index.0, change);
         } else if let Tagged::Lineage(change) = entry {
-            Arc::make_mut(&mut self.table.lineage).fold(change);
+            self.table.fold_lineage(change);
         }
     }
 
     /// Processes a committed part of a result. Call it once for each, in log order.
     pub(crate) fn fold_result(&mut self, index: Index, part: &ResultPart) {
+        let was_fit = self.resolution().is_some_and(|it| it.unfit.is_none());
         self.table.resolution.iter_mut().for_each(|it| it.fold(index, part));
+        if was_fit && self.resolution().is_some_and(|it| it.unfit.is_some()) {
+            self.table.refuse_newest_version();
+        }
     }
 
     /// `None` until results have begun.

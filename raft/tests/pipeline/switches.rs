@@ -221,8 +221,12 @@ fn voter_that_lacks_the_broken_version_does_not_hold_up_the_corrected_one() {
     let (broken, corrected) = (Version(1), Version(2));
     let files = |version, cannot_run: Option<Version>| {
         let offer = Offer { version, recompute: false, by_operator: false, number: 0 };
-        let trial =
-            cannot_run.is_none().then_some(Trial { offer, replaces: broken, outcome: Ok(()) });
+        let trial = cannot_run.is_none().then_some(Trial {
+            offer,
+            replaces: broken,
+            outcome: Ok(()),
+            lacks: Vec::new(),
+        });
         let report = Report { offer: Some(offer), cannot_run, ..Report::default() };
         EntriesEvent::OwnFiles(Some(Box::new(OwnFiles { report, trial })))
     };
@@ -301,7 +305,7 @@ fn entry_is_not_taken_from_a_corrected_version_before_that_has_failed() {
                 node.tell(detached("it ended", poison(entry)));
             }
             let report = Report { offer: Some(offer), ..Report::default() };
-            let trial = Some(Trial { offer, replaces, outcome: Ok(()) });
+            let trial = Some(Trial { offer, replaces, outcome: Ok(()), lacks: Vec::new() });
             node.inbox.push(EntriesEvent::OwnFiles(Some(Box::new(OwnFiles { report, trial }))));
         }
         run(&mut nodes, 100);

@@ -69,6 +69,8 @@ pub(super) struct FirstSwitch {
     is_announced: bool,
     /// What an operator must do if the switch does not go on by itself, as of the last look.
     pub(super) needs_operator: Option<String>,
+    /// Why the cluster is ready, but runs other code than the files have.
+    pub(super) unused_files: Option<String>,
 }
 
 impl FirstSwitch {
@@ -150,8 +152,8 @@ impl FirstSwitch {
                 return Err(keeps_running(text));
             }
             (State::Ready { .. }, Some(reason)) if has_version => {
-                print(&format!(
-                    "The files of the program are refused, so the cluster keeps its version:\n{reason}\n"
+                self.unused_files = Some(format!(
+                    "the files of the program are refused, so the cluster keeps its version:\n{reason}"
                 ));
             }
             (State::Ready { .. }, None) => self.conclude(nodes, changed.is_some()),
@@ -160,12 +162,12 @@ impl FirstSwitch {
         Ok(state)
     }
 
-    fn conclude(&self, nodes: &[Node], has_other_offer: bool) {
+    fn conclude(&mut self, nodes: &[Node], has_other_offer: bool) {
         let Some(version) = nodes.iter().find_map(|node| node.program.cluster) else { return };
         if has_other_offer {
-            print(&format!(
-                "Only some nodes have read the changed program, so the cluster keeps version \
-                 {version}. To switch: {} upgrade\n",
+            self.unused_files = Some(format!(
+                "only some nodes have read the changed program, so the cluster keeps version \
+                 {version}. To switch: {} upgrade",
                 invoked_as()
             ));
         } else if self.is_announced {

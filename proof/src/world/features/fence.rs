@@ -84,7 +84,7 @@ impl World {
                 }
                 fence.overruled.push(note);
             }
-            Change::Fence(_) | Change::Commit(..) => {}
+            Change::Fence(_) | Change::Commit(..) | Change::Decision(_) => {}
         }
     }
 

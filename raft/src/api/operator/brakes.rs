@@ -85,6 +85,9 @@ impl Repair<'_> {
                         .await?
                 )
             }
+            Request::Decide { decision } => {
+                json!(lineage::Writing { server, due: self.due }.decide(decision).await?)
+            }
             Request::NoteHost { warning } => {
                 server.shared.reports.host_warning.send_replace(warning.as_deref().map(one_line));
                 Value::Null

@@ -114,7 +114,7 @@ pub(crate) enum Unbraked {
     )]
     NoEarlier,
     #[error(
-        "version {0} was rolled back. Only `outrigger upgrade` brings it back, with its files and a dry run"
+        "version {0} was rolled back. Only `outrigger upgrade --force` brings it back, with its files"
     )]
     Barred(Version),
     #[error(

@@ -1,9 +1,10 @@
-//! The calls about the [fence and the commits](protocol::tables::lineage).
+//! The calls about the [fence, the commits and the refused versions](protocol::tables::lineage).
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use protocol::client::operation::OperationError;
+use protocol::machine::decisions::{Decision, MAX_REASON_BYTES, Outcome};
 use protocol::machine::versions::Version;
 use protocol::tables::lineage::{Change, Commit, Lineage, Succession, safe};
 
@@ -71,6 +72,15 @@ impl Writing<'_> {
             return Ok(());
         }
         self.write(Change::Commit(version, commit)).await
+    }
+
+    pub(super) async fn decide(self, mut decision: Decision) -> Result<(), CallError> {
+        if let Outcome::Refused { reason, .. } = &mut decision.outcome {
+            *reason = reason[..reason.floor_char_boundary(MAX_REASON_BYTES)]
+                .replace(char::is_control, " ");
+        }
+        tracing::warn!(client = self.server.who(), "{decision}");
+        self.write(Change::Decision(decision)).await
     }
 
     async fn write(self, change: Change) -> Result<(), CallError> {

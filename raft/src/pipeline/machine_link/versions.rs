@@ -68,6 +68,15 @@ pub(crate) enum TrialError {
     Call(#[from] RpcError),
 }
 
+/// What a version would do to the tables.
+#[derive(Default)]
+struct Fit {
+    /// Whether it has nothing to do to them. Its trial then needs no copy of them.
+    is_unchanged: bool,
+    /// See [`Trial::lacks`].
+    lacks: Vec<String>,
+}
+
 /// What the tasks use.
 pub(crate) struct VersionLink {
     /// Endpoint of the state machine.
@@ -205,12 +214,20 @@ impl VersionLink {
     /// Returns when the version has passed. A failure holds until another entry breaks the old version, or
     /// none does any more. That ends no running trial: clients may send such entries all the time.
     pub(super) async fn try_offer(&self, socket: &Path, offer: Offer, replaces: Version) {
-        let report = |outcome| self.set_trial(Some(Trial { offer, replaces, outcome }));
         let (version, brakes) = (offer.version, ask(&self.stage, EntriesEvent::Brakes).await);
+        // The trial of a version that was rolled back waits until an operator wants that version again.
         if brakes.is_some_and(|it| it.0.barred.contains(&version)) {
-            self.until(|now| offer.by_operator && now.versions.needed == Some(replaces)).await;
+            tokio::select! {
+                () = self.until(|now| offer.by_operator && now.versions.needed == Some(replaces)) => {}
+                () = self.until_unbarred(version) => {}
+            }
         }
-        if self.fits_as_it_is(socket, version).await {
+
+        let Fit { is_unchanged, lacks } = self.fit(socket, version, replaces).await;
+        let report = |outcome| {
+            self.set_trial(Some(Trial { offer, replaces, outcome, lacks: lacks.clone() }));
+        };
+        if is_unchanged {
             tracing::info!(%version, "the new version has passed its dry run");
             return report(Ok(()));
         }
@@ -238,17 +255,32 @@ impl VersionLink {
         }
     }
 
-    /// Whether the version starts, and has nothing to do to the tables. Its trial then needs no copy of them.
-    async fn fits_as_it_is(&self, socket: &Path, version: Version) -> bool {
-        self.until(|now| now.poison.is_some() || self.is_settled(now)).await;
-        if self.only_repeats().await != Some(true) {
-            return false;
+    async fn until_unbarred(&self, version: Version) {
+        while ask(&self.stage, EntriesEvent::Brakes)
+            .await
+            .is_none_or(|it| it.0.barred.contains(&version))
+        {
+            chores::next_round(IDLE_INTERVAL).await;
         }
-        let Ok((_owner, client)) = start_tables(socket, self.identity, version).await else {
-            return false;
+    }
+
+    /// Compares the migrations of a version with those of the tables, if there are tables and the version starts.
+    async fn fit(&self, socket: &Path, version: Version, replaces: Version) -> Fit {
+        self.until(|now| now.poison.is_some() || self.is_settled(now)).await;
+        let Some(only_repeats) = self.only_repeats().await else { return Fit::default() };
+        let Ok((owner, client)) = start_tables(socket, self.identity, version).await else {
+            return Fit::default();
         };
         let fits = client.fits_tables(deadline(MAX_DEADLINE), self.identity.boot).await;
-        matches!(fits, Ok(Ok(true)))
+        let mut lacks = missing_migrations(&client, self.identity).await.unwrap_or_default();
+        drop(owner);
+
+        // After `rollback --force`, both versions can lack some.
+        if !lacks.is_empty() {
+            let known = try_start(socket, self.identity, replaces).await.unwrap_or_default();
+            lacks.retain(|what| !known.contains(what));
+        }
+        Fit { is_unchanged: only_repeats && matches!(fits, Ok(Ok(true))), lacks }
     }
 
     fn cannot_run(&self) -> bool {
@@ -368,6 +400,13 @@ pub(crate) async fn try_start(
 ) -> Result<Vec<String>, TrialError> {
     let (_owner, client) =
         start_tables(&versions::socket_beside(machine), identity, version).await?;
+    missing_migrations(&client, identity).await
+}
+
+async fn missing_migrations(
+    client: &StateMachineServiceClient,
+    identity: RaftIdentity,
+) -> Result<Vec<String>, TrialError> {
     match client.missing_migrations(deadline(MAX_DEADLINE), identity.boot).await? {
         Ok(missing) => Ok(missing),
         Err(TablesError::Storage(reason)) => Err(TrialError::Failed(reason)),

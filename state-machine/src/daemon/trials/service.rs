@@ -224,7 +224,9 @@ impl Keeper {
             && let Some(failed) = FailedCheck::read(&self.process.data_dir)
             && failed.version == offer.version
         {
-            return Err(VersionError::FailedCheck(failed.reason));
+            let FailedCheck { version, reason, until, .. } = failed;
+            let text = format!("version {version} was refused: {reason}. {}", until.advice());
+            return Err(VersionError::FailedCheck(text));
         }
         Ok(offer)
     }
