@@ -131,7 +131,7 @@ def test_refusal_outlasts_the_commands_that_have_shown_it(site: Site) -> None:
     site.outrigger("upgrade", code=1)
     assert "was refused: the same call gives these effects another key" in site.outrigger("log")
 
-    site.outrigger("purge", "--yes")
+    site.outrigger("purge")
     assert "was refused before" in site.outrigger("upgrade", code=1)
     assert "upgrade --force" in site.outrigger("upgrade", "--accept-differences", code=1)
     assert site.runs() == "kept"
