@@ -10,8 +10,8 @@
 //! | `cli` | types a command, or reads its help | all |
 //! | `deploy` | brings a project to its hosts, through `ssh` | `deploy`, and the flag `--remote` |
 //! | `nodes` | begins a project, and runs its nodes | `init`, `dev`, `node`, `new-key`, `copy-self` |
-//! | `data` | moves rows in and out, or asks about the past | `import`, `export`, `purge`, `as-of`, `bring-back`, `unpack` |
-//! | `backups` | keeps backups and archives, and restores them | `save`, `import-etcd`, and the flag `--load` |
+//! | `data` | moves rows in and out, or asks about the past | `import`, `export`, `purge`, `as-of`, `bring-back` |
+//! | `backups` | keeps backups and archives, and restores them | `save`, `unpack`, `import-etcd`, and the flag `--load` |
 //! | `upgrade` | tries and brings in a new version or release | `upgrade`, `check`, `level` |
 //! | `supervisor` | looks after the processes on this machine | `kill`, `stop`, `start`, `add`, `logs`, `ps` |
 //! | `os` | | what all rooms need from the operating system: files, ports, signals, the terminal |
@@ -64,7 +64,9 @@ pub fn main() -> ExitCode {
         Some("raft") => raft::main(),
         Some("member") => member::main(),
         Some("state-machine") => state_machine::main(),
-        Some("raft-client") => raft_client::command::main(&client::with_other_nodes(&arguments)),
+        Some("raft-client") => raft_client::command::main(&client::with_local_key(
+            client::with_other_nodes(&arguments),
+        )),
         Some(LOCK_KEEPER) => raft_client::command::main(&arguments),
         Some(sweeper::NAME) => sweeper::main(),
         _ => cli::main(&arguments),

@@ -54,6 +54,7 @@ mod command {
     mod export;
     mod failed_work;
     mod first_minutes;
+    mod founding;
     mod keys;
     mod levels;
     mod lock;

@@ -165,7 +165,7 @@ impl Replica {
         };
         match starting.await {
             Ok(()) => {
-                // The cluster key exists now. Clients need it for nodes on other machines.
+                // The cluster key exists now. A client needs it for each node but its own.
                 let keys = key_file.read().ok().flatten();
                 let credentials = keys.map(|keys| Credentials::from_keys(&keys));
                 replica.client = Client::new(Options { credentials, ..options });

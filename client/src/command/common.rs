@@ -28,10 +28,8 @@ pub(crate) struct Common {
     /// [default: the first cluster that answers]
     #[arg(long, global = true, value_name = "HEX", env = "OUTRIGGER_CLUSTER", value_parser = cluster_id)]
     pub(crate) cluster: Option<u128>,
-    /// File with the cluster key. Needed for admin commands such as leave and transfer, and for
-    /// nodes on other machines
-    /// [default: data/cluster.key; for the program outrigger without --endpoints, the key of the
-    /// node on this machine]
+    /// File with the cluster key. It gives all rights
+    /// [default: the key of the node on this machine, or data/cluster.key]
     #[arg(long, global = true, value_name = "FILE", env = "OUTRIGGER_KEY_FILE")]
     pub(crate) key_file: Option<PathBuf>,
     /// Token to use instead of the cluster key. Prefer the environment variable: other users can
@@ -66,6 +64,11 @@ pub(crate) struct Common {
 }
 
 impl Common {
+    /// An empty token counts as none.
+    pub(crate) fn token(&self) -> Option<&str> {
+        self.token.as_deref().filter(|token| !token.trim().is_empty())
+    }
+
     /// Returns --timeout-ms, or `default` if it is not set.
     pub(crate) fn timeout_or(&self, default: Duration) -> Duration {
         self.timeout_ms.map_or(default, Duration::from_millis)

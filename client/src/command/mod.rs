@@ -45,6 +45,7 @@ use std::process::ExitCode;
 use clap::CommandFactory;
 use tracing_subscriber::EnvFilter;
 
+use crate::Endpoint;
 use crate::endpoints::Sources;
 pub use arguments::matches;
 use error::CliError;
@@ -113,6 +114,15 @@ pub fn main_with(
 pub fn can_leave_default_node(arguments: &[OsString]) -> bool {
     let Ok(cli::Cli { common, verb }) = arguments::parse(arguments) else { return false };
     verb.suits_any_node() && Sources::new(common.endpoints, common.endpoints_file).are_unset()
+}
+
+/// Returns the nodes to which the command goes, unless it has a token or names a key file.
+pub fn endpoints_without_credentials(arguments: &[OsString]) -> Option<Vec<Endpoint>> {
+    let cli::Cli { common, verb } = arguments::parse(arguments).ok()?;
+    if common.key_file.is_some() || common.token().is_some() {
+        return None;
+    }
+    run::endpoints(&common, &verb).ok()
 }
 
 /// Returns the definition of all arguments.

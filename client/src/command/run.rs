@@ -9,7 +9,7 @@ use bytes::Bytes;
 use protocol::keys::{ClusterKeys, KeyFile};
 use protocol::kv::json::with_bytes;
 use protocol::token::Token;
-use protocol::wire::Credentials;
+use protocol::wire::{ConnectError, Credentials, HelloError};
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
@@ -23,6 +23,10 @@ use super::{access, health, measure, naming, operations, program, rotation, stat
 
 /// Default key file. `scripts/cluster.sh` and a node with default settings use it, too.
 const DEFAULT_KEY_FILE: &str = "data/cluster.key";
+/// Where a `raft` with the default directory has its key, without and with `--peers peers.json`.
+const LOCAL_KEY_FILES: [&str; 2] = [DEFAULT_KEY_FILE, "peers.json.key"];
+/// Maximum time to learn whether a node wants credentials.
+const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum time to close a session. It expires by itself otherwise.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -51,26 +55,30 @@ pub(crate) fn run<T>(cli: Cli, print: impl FnOnce(Result<Report, CliError>) -> T
 fn start(cli: &Cli) -> Result<(Runtime, Client), CliError> {
     let command_id = cli.command_id().map_err(CliError::usage)?;
     cli.check_max_stale().map_err(CliError::usage)?;
-    let client = Client::new(options(&cli.common, &cli.verb)?);
     let runtime = Builder::new_current_thread().enable_all().build().map_err(CliError::Start)?;
+    let client = Client::new(options(&cli.common, &cli.verb, &runtime)?);
     Ok((runtime, command_id.map(|id| client.repeating(id)).unwrap_or(client)))
 }
 
-fn options(common: &Common, verb: &Verb) -> Result<Options, CliError> {
-    let timeout = common.timeout_or(DEFAULT_TIMEOUT);
+/// Returns the nodes to which the command goes.
+pub(super) fn endpoints(common: &Common, verb: &Verb) -> Result<Vec<Endpoint>, CliError> {
     if let Verb::Health { endpoint, .. } = verb {
         let first = common.endpoints.as_deref().and_then(|list| list.split(',').next());
         let given = || parse_one(first.unwrap_or(DEFAULT_ENDPOINT)).map_err(CliError::usage);
-        let options = health::options(endpoint.clone().map_or_else(given, Ok)?, timeout);
-        return Ok(Options {
-            credentials: credentials(common, verb, &options.endpoints)?,
-            ..options
-        });
+        return Ok(vec![endpoint.clone().map_or_else(given, Ok)?]);
     }
-    let sources = Sources::new(common.endpoints.clone(), common.endpoints_file.clone());
-    let endpoints = sources.resolve()?;
+    Ok(Sources::new(common.endpoints.clone(), common.endpoints_file.clone()).resolve()?)
+}
+
+fn options(common: &Common, verb: &Verb, runtime: &Runtime) -> Result<Options, CliError> {
+    let timeout = common.timeout_or(DEFAULT_TIMEOUT);
+    let endpoints = endpoints(common, verb)?;
+    let credentials = credentials(common, verb, &endpoints, runtime)?;
+    if let (Verb::Health { .. }, [only]) = (verb, &endpoints[..]) {
+        return Ok(Options { credentials, ..health::options(only.clone(), timeout) });
+    }
     Ok(Options {
-        credentials: credentials(common, verb, &endpoints)?,
+        credentials,
         timeout,
         cluster: common.cluster.unwrap_or_default(),
         forward: !common.no_forward,
@@ -80,21 +88,24 @@ fn options(common: &Common, verb: &Verb) -> Result<Options, CliError> {
     })
 }
 
-/// Returns the credentials that the user named, or that the command needs. Nodes on this machine
-/// accept reads and writes without credentials.
+/// Returns the credentials that the user named, or that the command needs.
 fn credentials(
     common: &Common,
     verb: &Verb,
     endpoints: &[Endpoint],
+    runtime: &Runtime,
 ) -> Result<Option<Credentials>, CliError> {
-    if let Some(token) = common.token.as_ref().filter(|token| !token.trim().is_empty()) {
+    if let Some(token) = common.token() {
         let malformed = |error| CliError::Usage(format!("--token or OUTRIGGER_TOKEN: {error}"));
         let token: Token = token.parse().map_err(malformed)?;
         return Ok(Some(Credentials::from_token(&token)));
     }
     let needs_none = !verb.operates_cluster() && endpoints.iter().all(Endpoint::is_local);
     if common.key_file.is_none() && needs_none {
-        return Ok(None);
+        // The file may be left from another cluster, so a node that is open does not get it.
+        let keys = LOCAL_KEY_FILES.iter().find_map(|file| KeyFile::new(file).read().ok()?);
+        let wanted = keys.filter(|_| runtime.block_on(are_closed(endpoints)));
+        return Ok(wanted.map(|keys| Credentials::from_keys(&keys)));
     }
     let file = key_file(common);
     let keys = if common.key_file.is_some() && !needs_none {
@@ -103,6 +114,22 @@ fn credentials(
         file.read()?
     };
     Ok(keys.map(|keys| Credentials::from_keys(&keys)))
+}
+
+/// Whether the first of these nodes that answers refuses a client without credentials.
+async fn are_closed(endpoints: &[Endpoint]) -> bool {
+    for endpoint in endpoints {
+        let asking = protocol::client::connect(endpoint, None, 0, ASK_TIMEOUT);
+        match timeout(ASK_TIMEOUT, asking).await {
+            Ok(Ok(_)) => return false,
+            Ok(Err(ConnectError::Hello { source: HelloError::RefusedByPeer { .. }, .. })) => {
+                return true;
+            }
+            Ok(Err(_)) | Err(_) => {}
+        }
+    }
+    // The node may still be starting, and then has probably written that key.
+    true
 }
 
 fn existing_keys(file: &KeyFile) -> Result<ClusterKeys, CliError> {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`save`] | `outrigger save`: once, on a schedule, or as an archive |
 //! | [`places`] | where a backup or an archive is read from: a path, or a bucket |
+//! | [`restore`] | fetches the data with which a cluster begins; `outrigger unpack` |
 //! | [`scratch`] | a past state from an archive, for `--load` or as a scratch node |
 //! | [`succession`] | the clusters below one prefix; the note with which a restore ends the old one |
 //! | [`later_effects`] | the effects that followed the moment of a restore |
@@ -12,6 +13,7 @@
 pub(crate) mod import_etcd;
 pub(crate) mod later_effects;
 pub(crate) mod places;
+pub(crate) mod restore;
 pub(crate) mod save;
 pub(crate) mod scratch;
 pub(crate) mod succession;

@@ -66,17 +66,13 @@ pub(crate) fn without_program() -> Programs {
 }
 
 /// Returns what `raft` must load for `--load source --until moment`. An archive is written below
-/// `directory`, unless the node there `has_begun`.
+/// `directory`. It is refused if it needs a program, and the `programs` lack one.
 pub(crate) fn source_of_load(
     source: &Path,
-    (until, programs): (Option<&str>, &Programs),
+    (until, programs): (Option<&str>, Option<&Programs>),
     directory: &Path,
-    has_begun: bool,
 ) -> Result<PathBuf> {
     let restored = directory.join(RESTORED);
-    if has_begun {
-        return Ok(if restored.exists() { restored } else { source.to_owned() });
-    }
     let archive = places::find_archive(source).map_err(usage)?;
     let Some(archive) = archive else {
         let text = format!(
@@ -141,8 +137,8 @@ fn check_neighbours(source: &Path, until: Option<Moment>) -> Result<()> {
         )));
     } else if let Some((later, end)) = folders.later_than(&own) {
         eprint_line(&format!(
-            "warning: {address}/{later} ends later, at about {end}. That may be a copy for a test. But if --load is left from an earlier restore, this node now lacks \
-             the writes since then: stop it, empty its directory, and load that archive"
+            "warning: {address}/{later} ends later, at about {end}. That may be a copy for a test. Otherwise this restore lacks \
+             the writes since then: empty its directory, and load that archive"
         ));
     }
     Ok(())
@@ -151,11 +147,12 @@ fn check_neighbours(source: &Path, until: Option<Moment>) -> Result<()> {
 fn restore(
     archive: &Archive,
     until: Option<Moment>,
-    programs: &Programs,
+    programs: Option<&Programs>,
     into: &Path,
 ) -> Result<()> {
     let restored = archive.restore(until, into).map_err(usage)?;
     if restored.machine == PROGRAM_TYPE
+        && let Some(programs) = programs
         && programs.title().is_none()
         && programs.state_machine_flags.is_empty()
     {

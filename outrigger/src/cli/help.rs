@@ -13,7 +13,7 @@ const GROUPS: [(&str, &str); 11] = [
     ("Stop a bad version", "pause resume rollback drop"),
     ("Watch a cluster", "status top explain health members ps"),
     ("Back up, restore and move data", "save export import as-of bring-back unpack purge"),
-    ("Run nodes in production", "node leave transfer snapshot level log-filter"),
+    ("Run nodes in production", "new-cluster node leave transfer snapshot level log-filter"),
     ("Control access", "token revoke access new-key rotate-key"),
     ("Repair a cluster", "compare quarantine recompute campaign"),
     ("Try failures and load", "kill start add bench"),

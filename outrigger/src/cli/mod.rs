@@ -16,14 +16,15 @@ use protocol::settings::{Program, SettingError, environment};
 use rustix::fs::Mode;
 
 use crate::backups::import_etcd::{self, Import};
+use crate::backups::restore::{self, Unpack};
 use crate::backups::save::{self, Save};
 use crate::data::export::{self, Export};
-use crate::data::past::{self, AsOf, BringBack, Unpack};
+use crate::data::past::{self, AsOf, BringBack};
 use crate::data::{self, ImportRows, Purge};
 use crate::deploy::{self, Deploy};
 use crate::nodes::dev_arguments::Dev;
 use crate::nodes::init::{self, Init};
-use crate::nodes::node::{self, Node};
+use crate::nodes::node::{self, Node, new_cluster};
 use crate::nodes::provision::{self, NewKey};
 use crate::nodes::{cluster, dev};
 use crate::os::error::{CommandError, usage};
@@ -68,7 +69,15 @@ enum Verb {
     /// With --remote, commands such as status, logs, sql, pause and rollback then reach that cluster.
     Deploy(Deploy),
     /// Run one node of a cluster on several machines
+    ///
+    /// A node with an empty directory joins a cluster. For the first node, run `outrigger new-cluster` before.
     Node(Box<Node>),
+    /// Let a node begin a cluster: empty, or from a backup
+    ///
+    /// Run it once, for the first node. It prepares the directory, and ends. The cluster begins when `outrigger node` starts
+    /// there. It takes the same settings as that command, and refuses a directory that has data.
+    #[command(mut_args(new_cluster::hide_unless_used))]
+    NewCluster(Box<Node>),
     /// Kill a node, or one of its processes (kill -9)
     ///
     /// A killed process restarts by itself. A killed node stays down until `outrigger start`.
@@ -176,6 +185,7 @@ impl Verb {
             self,
             Self::Dev(_)
                 | Self::Node(_)
+                | Self::NewCluster(_)
                 | Self::DeployHost { .. }
                 | Self::KeepWeb
                 | Self::Supervise { .. }
@@ -277,7 +287,7 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
     if verb.runs_processes() {
         protocol::internal::system::check_processes().map_err(usage)?;
     }
-    if matches!(verb, Verb::Dev(_) | Verb::Node(_) | Verb::Supervise { .. }) {
+    if matches!(verb, Verb::Dev(_) | Verb::Node(_) | Verb::NewCluster(_) | Verb::Supervise { .. }) {
         // Only this user may read the settings and the logs.
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
     }
@@ -292,6 +302,7 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
             deploy::watch_host()?;
             node::run(&arguments[1..], variables::warnings(definition))
         }
+        Verb::NewCluster(_) => new_cluster::run(&arguments[1..]),
         Verb::Kill(target) => commands::kill(&target),
         Verb::Stop(target) => commands::stop(&target),
         Verb::Start(target) => commands::start(&target),
@@ -306,7 +317,7 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
         Verb::Purge(purge) => data::purge(&purge),
         Verb::AsOf(question) => past::as_of(question),
         Verb::BringBack(keys) => past::bring_back(&keys),
-        Verb::Unpack(moment) => past::unpack(&moment),
+        Verb::Unpack(moment) => restore::unpack(&moment),
         Verb::NewKey(key) => provision::new_key(&key),
         Verb::CopySelf { file } => provision::copy_self(&file),
         Verb::ImportEtcd(import) => import_etcd::run(&import),

@@ -3,7 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `import`, `export`, `purge` | the commands with these names |
-//! | `past` | `as-of`, `unpack`, `log --archive`, `log --results`, and `bring-back` for keys |
+//! | `past` | `as-of`, `log --archive`, `log --results`, and `bring-back` for keys |
 //! | `bring_back` | `bring-back` for rows |
 //! | `editor` | sends [edits](protocol::tables::edits) to whichever node leads |
 

@@ -1,8 +1,7 @@
-//! `as-of`, `bring-back`, `unpack`, `log --archive` and `log --results`: questions about the past.
+//! `as-of`, `bring-back`, `log --archive` and `log --results`: questions about the past.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -24,11 +23,9 @@ use tokio::task::JoinSet;
 use crate::backups::places::{find_archive, open_archive};
 use crate::backups::save::SourceArgs;
 use crate::backups::scratch::{self, Scratch};
-use crate::backups::succession::{self, Replaced};
 use crate::data::{self, RowChoice};
 use crate::os::error::usage;
 use crate::os::output::{eprint_line, print_line};
-use crate::os::sweeper;
 use crate::os::waiting::{pause, runtime};
 use crate::supervisor::Programs;
 
@@ -94,41 +91,6 @@ pub(crate) struct BringBack {
     rows: RowChoice,
     #[command(flatten)]
     cluster: SourceArgs,
-}
-
-/// Arguments of `outrigger unpack`.
-#[derive(Args, Debug)]
-pub(crate) struct Unpack {
-    /// An archive: its directory, or `s3://BUCKET/PREFIX`
-    archive: PathBuf,
-    /// The new directory
-    directory: PathBuf,
-    /// The index of an entry, a time ago such as 10m, or a time such as 2026-05-04T14:30:00Z [default: the
-    /// end of the archive]
-    #[arg(long, value_name = "WHEN")]
-    until: Option<Moment>,
-    /// For a cluster that begins with this directory, in place of the one with this id. See `outrigger node --replaces`
-    #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = succession::cluster_id)]
-    replaces: Vec<String>,
-}
-
-/// The directory gets its name only when it is whole: `--load` would take a part for all.
-pub(crate) fn unpack(Unpack { archive, directory, until, replaces }: &Unpack) -> Result<ExitCode> {
-    let directory = std::path::absolute(directory)?;
-    let failed = |error| anyhow!("cannot write {}: {error}", directory.display());
-    let Some(parent) = directory.parent().filter(|_| !directory.exists()) else {
-        bail!(usage(format!("{} exists already. Name a new directory", directory.display())));
-    };
-    let replaced = Replaced::check(archive, replaces)?;
-    let archive = open_archive(archive).map_err(usage)?;
-    let new = sweeper::private_directory_in(parent, "unpack").map_err(failed)?;
-    let restored = archive.restore(*until, new.path())?;
-    crate::backups::later_effects::note(&archive, &restored, new.path())?;
-    replaced.map_or(Ok(()), |replaced| replaced.end(until.is_some()))?;
-    fs::rename(new.path(), &directory).map_err(failed)?;
-    File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)?;
-    scratch::tell("Unpacked", &restored, *until);
-    Ok(ExitCode::SUCCESS)
 }
 
 pub(crate) fn read_archive(

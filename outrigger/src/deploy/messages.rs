@@ -59,8 +59,10 @@ pub(super) enum Request {
     Install { release: String, libraries: Libraries, packages: Option<String> },
     /// Installs Outrigger, and these files in their order. Starts the service of the web server, if they have one.
     Write(Vec<(String, String)>),
-    /// Stops a node that belongs to no cluster, and moves its directory away, because a restore needs an empty one.
+    /// Stops a node that belongs to no cluster, and moves its directory away, because a new cluster needs an empty one.
     SetAside,
+    /// Stops a node that belongs to no cluster, and runs `outrigger new-cluster` with the node's settings.
+    NewCluster,
     /// Writes or removes [this file](super::setup::UNWATCHED).
     NoteUnwatched(Option<String>),
     /// Starts or restarts the service. A new node gets this release first.

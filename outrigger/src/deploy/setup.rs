@@ -181,10 +181,10 @@ fn endpoints(place: &Place<'_>) -> String {
     addresses.map(url).collect::<Vec<_>>().join(",")
 }
 
-/// Adds the settings that a running node no longer needs.
+/// Adds the settings for `new-cluster`, or for a join. A running node needs none of them.
 fn add_start(node: &mut Table, place: &Place<'_>, archive: Option<&str>) {
     let Some(Founding { restores, moment, .. }) = place.founding else {
-        // So a host that has lost its disk begins no second cluster.
+        // So a single host that has lost its disk waits until it is restored.
         node.insert("bootstrap".to_owned(), "never".into());
         let others: Vec<_> = place.others.iter().map(ToString::to_string).collect();
         node.extend((!others.is_empty()).then(|| ("join".to_owned(), others.into())));

@@ -145,11 +145,14 @@ impl Deployment<'_> {
         let is_under_way = facts.stamp == Some(setup.stamp.clone())
             && facts.release.as_ref() == Some(release)
             && (facts.cluster.is_some() || facts.file(setup::NODE) == setup.file(setup::NODE));
-        if founding.restores.is_some() && !is_under_way && facts.has_data && facts.cluster.is_none()
-        {
+        let begins = !is_under_way && facts.cluster.is_none();
+        if begins && facts.has_data {
             host.tell(&Request::SetAside)?;
         }
         host.tell(&Request::Write(setup.files))?;
+        if begins {
+            host.tell(&Request::NewCluster)?;
+        }
         if !is_under_way {
             host.tell(&Request::Restart { release: Some(release.clone()) })?;
         }

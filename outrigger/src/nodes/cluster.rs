@@ -231,6 +231,7 @@ impl NodeProvider for Cluster {
                 1 => Bootstrap::IfNone,
                 _ => Bootstrap::Never,
             },
+            is_introducer: number == 1,
             programs: self.programs.clone(),
             variables,
             is_for_dev: true,

@@ -86,9 +86,8 @@ impl Dev {
         if let Some(source) = &mut cluster.load {
             *source = source_of_load(
                 source,
-                (self.until.as_deref(), &self.programs),
+                (self.until.as_deref(), Some(&self.programs)),
                 &cluster.directory,
-                false,
             )?;
         }
         Ok(())

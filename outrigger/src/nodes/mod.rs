@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`init`] | `outrigger init`, and the files of a new project |
 //! | [`dev`], [`dev_arguments`], [`cluster`] | `outrigger dev`; its arguments; the directory and the supervisor of its cluster |
-//! | [`node`] | `outrigger node`: one node of a cluster on several machines |
+//! | [`node`] | `outrigger node`: one node of a cluster on several machines, and `new-cluster` |
 //! | [`provision`] | `new-key` and `copy-self` |
 
 pub(crate) mod cluster;

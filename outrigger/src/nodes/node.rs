@@ -1,9 +1,11 @@
 //! `outrigger node`: one node of a cluster on several machines.
 
+mod all_new;
 mod archive;
 mod config;
 mod founding;
 mod key_source;
+pub(crate) mod new_cluster;
 mod others;
 mod waiting;
 
@@ -18,28 +20,24 @@ use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
 use protocol::keys;
 use protocol::settings::{Common, log};
-use raft::archive::Archive;
 use raft::membership::identity;
 use raft::process::{ARCHIVER_VARIABLE, MAX_FIRST_INDEX};
 use serde::Serialize;
 
 use self::archive::ArchiveArgs;
 use self::config::Config;
-use self::waiting::Waiting;
-use crate::backups::scratch::source_of_load;
-use crate::backups::succession::{self, Replaced};
+use crate::backups::restore::Restore;
+use crate::backups::succession;
 use crate::os::error::usage;
 use crate::os::files::real_path;
 use crate::os::output::succeed_with;
 use crate::os::ports;
 use crate::supervisor::control::{self, ControlError};
-use crate::supervisor::{
-    self, Bootstrap, NodeProvider, NodeSettings, Programs, check_load, first_index_variable, lock,
-};
+use crate::supervisor::{self, Bootstrap, NodeProvider, NodeSettings, Programs, lock};
 
 const DEFAULT_PORT_BASE: u16 = 6000;
 
-/// Arguments of `outrigger node`.
+/// Arguments of `outrigger node` and `outrigger new-cluster`.
 #[derive(Args, Debug, Serialize)]
 pub(crate) struct Node {
     /// Data directory of the node. It is created if it does not exist
@@ -60,10 +58,9 @@ pub(crate) struct Node {
     #[arg(long, value_name = "TOKEN", env = "OUTRIGGER_JOIN_TOKEN", hide_env_values = true)]
     #[serde(skip)]
     join_token: Option<String>,
-    /// Create a new cluster with saved data: a file from `outrigger save`, an archive, also in a bucket, or the directory
-    /// of a stopped node. Remove this flag after the first start. Otherwise, the node creates another
-    /// cluster if its disk is empty. With --bootstrap if-all-new, it can stay
-    #[arg(long, value_name = "PATH", conflicts_with = "join_token")]
+    /// Begin the cluster with saved data: a file from `outrigger save`, an archive, also in a bucket, or the directory
+    /// of a stopped node. For `new-cluster`, and for --bootstrap if-all-new
+    #[arg(long, value_name = "PATH")]
     load: Option<PathBuf>,
     /// With an archive: begin at this entry or time, such as 10m for ten minutes ago, or
     /// 2026-05-04T14:30:00Z [default: its end]
@@ -96,8 +93,7 @@ pub(crate) struct Node {
     /// another key, the nodes change over without a pause
     #[arg(long, value_name = "FILE", conflicts_with = "join_token")]
     key_source: Option<PathBuf>,
-    /// When to create a cluster, if this node does not belong to one yet
-    /// [default: if-none; with --join or --join-token: never]
+    /// Begin a cluster without `outrigger new-cluster`, if this node does not belong to one yet
     #[arg(long, value_name = "WHEN", value_enum)]
     bootstrap: Option<Bootstrap>,
     #[command(flatten)]
@@ -115,6 +111,24 @@ pub(crate) struct Node {
     #[command(flatten)]
     #[serde(flatten)]
     programs: Programs,
+}
+
+impl Node {
+    /// Returns the restore that the settings describe. Warns if it leaves the old cluster running.
+    fn restore<'a>(&'a self, source: &'a Path, programs: Option<&'a Programs>) -> Restore<'a> {
+        if self.replaces.is_empty() {
+            self.archive.warn_of_predecessor(source);
+        }
+        Restore { source, until: self.until.as_deref(), replaces: &self.replaces, programs }
+    }
+
+    /// Whoever has given a flag of a restore does not want an empty cluster.
+    fn check_without_load(&self) -> Result<()> {
+        ensure!(self.until.is_none(), usage("--until needs --load ARCHIVE"));
+        ensure!(self.replaces.is_empty(), usage("--replaces needs --load ARCHIVE"));
+        ensure!(self.first_index.is_none(), usage("--first-index needs --load"));
+        Ok(())
+    }
 }
 
 /// The only node of this supervisor.
@@ -166,7 +180,7 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
     }
     check_arguments(&node)?;
     given.archive.use_secrets();
-    if !node.dir.join("raft").exists() {
+    if !identity::exists(&node.dir.join("raft")) {
         given.archive.check()?;
     }
     let _lock = lock(&directory)?;
@@ -180,47 +194,7 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
         key_source::follow(source, &node)?;
         node.variables.push((keys::SOURCE_VARIABLE, source.into()));
     }
-    let (has_load, mut waiting) = (node.load.is_some(), Waiting::new(directory.clone()));
-    if node.bootstrap == Bootstrap::IfAllNew {
-        founding::decide(&mut node, &mut waiting)?;
-        check_load(node.load.as_deref())?;
-    }
-    let has_begun = identity::has_started(&directory.join("raft"));
-    match &mut node.load {
-        Some(source) if has_begun => {
-            *source = source_of_load(source, (None, &node.programs), &directory, true)?;
-        }
-        Some(source) => {
-            if Archive::is_at(source) || bucket::Address::is_meant(source) {
-                waiting.set(&format!(
-                    "its data, which it reads from the archive {}",
-                    source.display()
-                ));
-            }
-            let replaced = Replaced::check(source, &given.replaces)?;
-            if replaced.is_none() {
-                given.archive.warn_of_predecessor(source);
-            }
-            let wanted = (given.until.as_deref(), &node.programs);
-            *source = source_of_load(source, wanted, &directory, false)?;
-            replaced.map_or(Ok(()), |replaced| replaced.end(given.until.is_some()))?;
-        }
-        None if has_load => {}
-        None if given.until.is_some() && !has_begun => bail!(usage("--until needs --load ARCHIVE")),
-        None if !given.replaces.is_empty() && !has_begun => {
-            bail!(usage("--replaces needs --load ARCHIVE"))
-        }
-        None if given.first_index.is_some() && !has_begun => {
-            bail!(usage("--first-index needs --load"))
-        }
-        None if node.bootstrap != Bootstrap::Never
-            && !identity::has_cluster(&directory.join("raft")) =>
-        {
-            given.archive.look_before_founding(&mut waiting)?;
-        }
-        None => {}
-    }
-    drop(waiting);
+    founding::decide(&given, &mut node, &directory)?;
     node.variables.extend(given.archive.archive.is_some().then(|| (ARCHIVER_VARIABLE, "1".into())));
     let _archiver = given.archive.keep(directory)?;
     let grace = Duration::from_secs(given.stop_grace_s);
@@ -229,24 +203,27 @@ pub(crate) fn run(arguments: &[OsString], warnings: Vec<String>) -> Result<ExitC
 
 /// Finds mistakes that would otherwise only appear in the log.
 fn check_arguments(node: &NodeSettings) -> Result<()> {
-    if node.dir.exists() && !node.dir.is_dir() {
-        let path = node.dir.display();
-        return Err(usage(format!(
-            "{path} is a file, not a directory. Name the directory of the node first: node DIR -- PROGRAM"
-        )));
-    }
+    check_directory(&node.dir)?;
     check_owner(&node.dir)?;
-    let may_join = node.bootstrap == Bootstrap::IfAllNew;
     // Only at the first start. Later, the node can vote even if its program is missing.
-    let is_new = !node.dir.join("raft").exists();
+    let is_new = !identity::exists(&node.dir.join("raft"));
     if is_new {
         node.programs.check()?;
-        check_load(node.load.as_deref().filter(|_| !may_join))?;
     }
     let bind = node.bind.unwrap_or(Ipv4Addr::LOCALHOST.into());
     UdpSocket::bind((bind, 0))
         .map(drop)
         .map_err(|error| anyhow!("cannot listen on {bind} (--bind): {error}"))
+}
+
+fn check_directory(directory: &Path) -> Result<()> {
+    if directory.exists() && !directory.is_dir() {
+        let path = directory.display();
+        return Err(usage(format!(
+            "{path} is a file, not a directory. Name the directory of the node first: node DIR -- PROGRAM"
+        )));
+    }
+    Ok(())
 }
 
 /// The new files would belong to root, and stop the node at its next start as its own user.
@@ -273,7 +250,7 @@ fn check_owner(directory: &Path) -> Result<()> {
 fn settings(node: &mut Node, dir: PathBuf) -> NodeSettings {
     let join_token = node.join_token.clone().filter(|token| !token.trim().is_empty());
     let joins = !node.join.is_empty() || join_token.is_some();
-    let bootstrap = if joins { Bootstrap::Never } else { Bootstrap::IfNone };
+    let is_introducer = node.bootstrap.map_or(!joins, |when| when != Bootstrap::Never);
     let name = node.name.as_deref().map(str::trim).filter(|name| !name.is_empty());
     let name = name.map_or_else(|| default_name(node.port_base), str::to_owned);
     NodeSettings {
@@ -286,12 +263,10 @@ fn settings(node: &mut Node, dir: PathBuf) -> NodeSettings {
         seeds: node.join.iter().cloned().map(with_port).collect(),
         key_file: node.key_file.clone(),
         join_token,
-        load: node.load.clone(),
-        bootstrap: *node.bootstrap.get_or_insert(bootstrap),
+        is_introducer,
         programs: node.programs.clone(),
-        variables: first_index_variable(node.first_index),
-        is_for_dev: false,
         logs_to_stderr: !node.log_files,
+        ..NodeSettings::default()
     }
 }
 

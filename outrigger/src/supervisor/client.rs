@@ -1,6 +1,7 @@
 //! Finds the cluster on this machine for a command of `raft-client`.
 
 use std::ffi::OsString;
+use std::fs::File;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
@@ -8,11 +9,11 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use protocol::settings::environment;
 use protocol::token::Token;
-use raft_client::command::{can_leave_default_node, matches};
+use raft_client::command::{can_leave_default_node, endpoints_without_credentials, matches};
 use raft_client::{DEFAULT_ENDPOINT, KeyFile};
 
 use crate::os::output::eprint_line;
-use crate::supervisor::control::{self, ControlError};
+use crate::supervisor::control::{self, ControlError, NodeDescription};
 
 /// The client reads its nodes from this file, if nothing else names them.
 const DEFAULT_FILE: &str = "data/endpoints";
@@ -36,7 +37,7 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
         || is_given("endpoints_file")
         || command == "health" && is_given("endpoint");
     if has_endpoints || data.is_none() && (has_credentials || environment_names_nodes()) {
-        return Ok(arguments);
+        return Ok(with_local_key(arguments));
     }
     let found = match control::find(data.as_deref()) {
         Ok(found) => found,
@@ -87,7 +88,7 @@ pub(crate) fn with_cluster(arguments: &[OsString]) -> Result<Vec<OsString>, Cont
 }
 
 /// For the name `raft-client`: if the node at the default endpoint is down, adds the other nodes of its cluster.
-/// It adds no key, and never chooses another cluster, so a command that works without it does the same with it.
+/// It never chooses another cluster, so a command that works without it does the same with it.
 pub(crate) fn with_other_nodes(arguments: &[OsString]) -> Vec<OsString> {
     let mut arguments = arguments.to_vec();
     if !can_leave_default_node(&arguments) || TcpStream::connect(DEFAULT_ENDPOINT).is_ok() {
@@ -99,6 +100,23 @@ pub(crate) fn with_other_nodes(arguments: &[OsString]) -> Vec<OsString> {
     let endpoints: Vec<_> = nodes.map(|node| node.endpoint().to_string()).collect();
     if endpoints.iter().any(|endpoint| endpoint == DEFAULT_ENDPOINT) {
         arguments.splice(1..1, ["--endpoints".into(), endpoints.join(",").into()]);
+    }
+    arguments
+}
+
+/// If the command has no credentials, and goes to a node on this machine that wants some, adds that node's key. A user who
+/// can read the key has all rights anyway.
+pub(crate) fn with_local_key(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    let endpoints = endpoints_without_credentials(&arguments).unwrap_or_default();
+    let Some(found) = control::find_at(&endpoints) else { return arguments };
+
+    let cluster = &found.description;
+    let is_closed = cluster.nodes.iter().find_map(NodeDescription::is_closed);
+    let key_file = cluster.nodes.first().map(|node| &node.key_file);
+    if let Some(key_file) = key_file.filter(|file| File::open(file).is_ok())
+        && is_closed.unwrap_or(!cluster.is_whole_cluster)
+    {
+        arguments.splice(1..1, ["--key-file".into(), key_file.into()]);
     }
     arguments
 }

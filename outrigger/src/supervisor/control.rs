@@ -221,6 +221,13 @@ impl NodeDescription {
         logs::file_of(&self.directory, program)
     }
 
+    /// Whether its `raft` wants a token from the clients on this machine. `None` unless that has started.
+    pub(crate) fn is_closed(&self) -> Option<bool> {
+        let ready = fs::read(self.directory.join("run/raft.json")).ok()?;
+        let ready: serde_json::Value = serde_json::from_slice(&ready).ok()?;
+        Some(ready["client_auth"] == "all")
+    }
+
     /// Returns the last lines that the user's program has written.
     pub(crate) fn last_output(&self) -> String {
         logs::last_output(&self.log_file(Program::StateMachine), SHOWN_LINES)
@@ -368,7 +375,7 @@ pub(crate) enum ControlError {
     Hidden(Vec<String>),
     /// Like `Hidden`, for the command of a client.
     #[error(
-        "a cluster or node is running, but it belongs to another user, or hangs. To use it, add {}. To \
+        "a cluster or node is running, but it belongs to another user, or hangs. To use it, add {}, and a token. To \
          operate it, run the command as its user or as root",
         endpoint_flags(.0)
     )]
@@ -400,6 +407,24 @@ impl RunningSupervisor {
 /// Returns all supervisors that answer this user.
 pub(crate) fn find_all() -> Vec<RunningSupervisor> {
     describe(names()).0
+}
+
+/// Returns the supervisor whose first node has one of these endpoints.
+pub(crate) fn find_at(endpoints: &[Endpoint]) -> Option<RunningSupervisor> {
+    let is_meant = |address: SocketAddr| {
+        let on_loopback = format!("localhost:{}", address.port());
+        endpoints.iter().map(ToString::to_string).any(|endpoint| {
+            endpoint == address.to_string() || address.ip().is_loopback() && endpoint == on_loopback
+        })
+    };
+    let mut asked = names();
+    asked.retain(|name| address_in(name).is_some_and(is_meant));
+    describe(asked).0.pop()
+}
+
+/// Returns the address of the first node, with which the name of a socket ends.
+fn address_in(name: &str) -> Option<SocketAddr> {
+    name.rsplit('/').next()?.parse().ok()
 }
 
 /// Returns the supervisor of a directory, or the only one.
@@ -490,8 +515,8 @@ fn names() -> Vec<String> {
 /// Returns the flags for the nodes in the names of these sockets. Any user can create such a name,
 /// so no command follows it by itself.
 fn endpoint_flags(names: &[String]) -> String {
-    let addresses = names.iter().filter_map(|name| name.rsplit('/').next()?.parse().ok());
-    let flags: Vec<_> = addresses.map(|at: SocketAddr| format!("--endpoints {at}")).collect();
+    let addresses = names.iter().filter_map(|name| address_in(name));
+    let flags: Vec<_> = addresses.map(|at| format!("--endpoints {at}")).collect();
     if flags.is_empty() { "--endpoints HOST:6004".to_owned() } else { flags.join(" or ") }
 }
 

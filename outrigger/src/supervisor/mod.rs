@@ -60,8 +60,10 @@ const READY_INTERVAL: Duration = Duration::from_millis(10);
 pub(crate) const STOP_GRACE: Duration = Duration::from_secs(20);
 /// Longest time without a look at the processes.
 const IDLE: Duration = Duration::from_mins(1);
-/// The copy of a backup from a bucket, until it is loaded.
+/// The copy of a backup, until it is loaded.
 pub(crate) const FETCHED: &str = "from-bucket.backup";
+/// Only with this file does a single node begin a cluster. It is beside the log, so that both are lost together.
+pub(crate) const ORDER_FILE: &str = "raft/new-cluster";
 /// Exit code if a data directory cannot be changed.
 const UNUSABLE_DIRECTORY: u8 = 4;
 
@@ -433,6 +435,10 @@ impl Node {
     fn start_due(&mut self, now: Instant, grace: Duration) {
         for process in self.processes.iter_mut().filter(|process| process.is_due(now)) {
             let program = process.program;
+            // A disk can also be lost while the supervisor runs.
+            if !self.settings.is_for_dev && !self.settings.dir.join(ORDER_FILE).exists() {
+                self.settings.bootstrap = Bootstrap::Never;
+            }
             let mut command = self.settings.command(program);
             if let (Ok(command), Program::Raft) = (&mut command, program) {
                 command.env(GRACE_VARIABLE, grace.as_millis().to_string());

@@ -35,9 +35,12 @@ const MALLOC: [(&str, &str); 3] = [
 ];
 
 /// New nodes vote at once, because the nodes of one machine rarely fail alone. Copies are compared
-/// often, because mistakes are made here.
-const DEV_DEFAULTS: [(&str, &str); 2] =
-    [("OUTRIGGER_PROMOTE_AFTER_MS", "0"), ("OUTRIGGER_COMPARE_INTERVAL_MS", "3000")];
+/// often, because mistakes are made here. The author's `curl` and browser need no token.
+const DEV_DEFAULTS: [(&str, &str); 3] = [
+    ("OUTRIGGER_PROMOTE_AFTER_MS", "0"),
+    ("OUTRIGGER_COMPARE_INTERVAL_MS", "3000"),
+    ("OUTRIGGER_CLIENT_AUTH", "remote"),
+];
 
 /// The programs of a node, and their flags.
 #[derive(Args, Clone, Debug, Default, Serialize, Deserialize)]
@@ -171,24 +174,28 @@ pub(crate) fn check_load(source: Option<&Path>) -> Result<()> {
     }))
 }
 
-/// When a node may create a cluster. Unless it is `Never`, the node is also an introducer.
+/// When a node may create a cluster. Units of release 0.1.22 have the hidden values, with which `node` creates none by itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Bootstrap {
     /// The node waits until it can join a cluster
     #[default]
+    #[value(hide = true)]
     Never,
     /// If it finds no existing cluster
+    #[value(hide = true)]
     IfNone,
     /// If this node is the first of --join, and all others there say that they belong to no cluster.
     /// All nodes can then have the same settings. They need the key beforehand
     IfAllNew,
     /// At once. Only safe if the directories of all nodes are new
+    #[value(hide = true)]
     Now,
 }
 
 /// Settings of a node.
 #[derive(Clone, Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct NodeSettings {
     pub(crate) name: String,
     pub(crate) dir: PathBuf,
@@ -204,6 +211,10 @@ pub(crate) struct NodeSettings {
     /// State with which a new cluster begins.
     pub(crate) load: Option<PathBuf>,
     pub(crate) bootstrap: Bootstrap,
+    /// Its `member` accepts joins on a second port.
+    pub(crate) is_introducer: bool,
+    /// Its `raft` has the other nodes from `--peers`.
+    pub(crate) is_listed: bool,
     pub(crate) programs: Programs,
     /// More environment variables for all processes.
     pub(crate) variables: Vec<(&'static str, OsString)>,
@@ -356,7 +367,7 @@ impl NodeSettings {
 
     fn add_member_flags(&self, command: &mut Command) {
         self.add_addresses(command);
-        if self.bootstrap != Bootstrap::Never {
+        if self.is_introducer {
             command.arg("--introducer");
         }
         for seed in &self.seeds {

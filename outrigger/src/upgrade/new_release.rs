@@ -1,11 +1,14 @@
 //! What a running node must have before it is restarted with this release. Afterwards, its clients would notice the lack.
 
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use protocol::client::health::connect_monitor;
 use protocol::level::FLOOR;
-use protocol::settings::Program;
+use protocol::settings::{File, NODE_FILE_VARIABLE, Program};
 use state_machine::{bytes_of_tables, step_to_edition};
 use tokio::process::Command;
 
@@ -56,6 +59,68 @@ pub(crate) async fn check_edition(cluster: &Description) -> Result<()> {
         "no node was restarted, because this release would refuse each command: {step}\n\
          If the program speaks the protocol without the package for Python or TypeScript, it needs only `\"edition\": 2027` beside its migrations in `hello`"
     );
+}
+
+/// Refuses a node whose local clients need no token only by the default of its release, because this release would lock them out.
+pub(super) async fn check_client_auth(cluster: &Description) -> Result<()> {
+    let credentials = cluster.client_options().credentials;
+    for node in &cluster.nodes {
+        let monitor = connect_monitor(&node.endpoint(), credentials.as_ref(), ANSWER_LIMIT).await;
+        let Ok(monitor) = monitor else { continue };
+        let Ok(status) = monitor.client.node_status(within(ANSWER_LIMIT)).await else { continue };
+        let raft = node.select(Some(Program::Raft)).find_map(|process| process.pid);
+        let Some(pid) = raft.filter(|_| is_earlier(&status.version)) else { continue };
+
+        let is_explicit = names_client_auth(&Path::new("/proc").join(pid.to_string()))
+            .with_context(|| format!("cannot read the settings of {}", node.name))?;
+        if is_explicit {
+            continue;
+        }
+        let step = if cluster.is_whole_cluster {
+            "Run `outrigger stop`, and then `outrigger dev` again, which lets them in"
+        } else {
+            "Write client_auth = \"all\" into the file of --config if all clients have a token, or client_auth = \"remote\" to let \
+             them in as before, and run `upgrade` again. Without such a file, add --raft-flags=--client-auth=KIND to the node's \
+             command, and restart its service"
+        };
+        bail!(
+            "no node was restarted, because the clients on this machine need no token for {}, and this release would refuse them. {step}",
+            node.name
+        );
+    }
+    Ok(())
+}
+
+/// Whether the `raft` with this directory in `/proc` gets the setting at its next start. Its supervisor repeats the flags and
+/// the variables, but the files are read anew.
+fn names_client_auth(process: &Path) -> Result<bool> {
+    let (flags, variables) =
+        (fs::read(process.join("cmdline"))?, fs::read(process.join("environ"))?);
+    let flags: Vec<_> = flags.split(|byte| *byte == 0).collect();
+    let variables: Vec<_> = variables.split(|byte| *byte == 0).collect();
+    let is_given = |words, name| value_in(words, name).is_some();
+    if is_given(&flags, "--client-auth") || is_given(&variables, "OUTRIGGER_CLIENT_AUTH") {
+        return Ok(true);
+    }
+
+    let files = [value_in(&flags, "--config"), value_in(&variables, NODE_FILE_VARIABLE)];
+    for path in files.into_iter().flatten() {
+        if File::read(&process.join("cwd").join(path))?.texts("client_auth").is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Finds `NAME=VALUE`, or `NAME` and its value as two words. An empty value counts as none.
+fn value_in<'a>(words: &[&'a [u8]], name: &str) -> Option<&'a OsStr> {
+    let value = words.iter().enumerate().find_map(|(at, word)| {
+        match word.strip_prefix(name.as_bytes())? {
+            [] => words.get(at + 1).copied(),
+            rest => rest.strip_prefix(b"="),
+        }
+    });
+    value.filter(|value| !value.is_empty()).map(OsStr::from_bytes)
 }
 
 /// Returns a line for the operator if the nodes run, but refuse each command because their tables lack the edition.
@@ -114,4 +179,37 @@ pub(super) async fn dry_run_by(
 /// Whether a node runs a release before 0.2.0.
 fn is_earlier(release: &str) -> bool {
     release.starts_with("0.0.") || release.starts_with("0.1.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_auth_is_explicit_by_a_flag_a_variable_or_a_file() {
+        let process = tempfile::tempdir().unwrap();
+        let write = |name, text: &str| fs::write(process.path().join(name), text).unwrap();
+        fs::create_dir(process.path().join("cwd")).unwrap();
+        write("cwd/with", "client_auth = 'remote'");
+        write("cwd/without", "# client_auth = 'all'\netcd = true");
+
+        for (flags, variables, expected) in [
+            ("raft --etcd", "HOME=/", false),
+            ("raft --client-auth remote", "", true),
+            ("raft --client-auth=all", "", true),
+            ("raft", "OUTRIGGER_CLIENT_AUTH=none", true),
+            ("raft", "OUTRIGGER_CLIENT_AUTH= HOME=/", false),
+            ("raft", "OUTRIGGER_NODE_CONFIG=with", true),
+            ("raft", "OUTRIGGER_NODE_CONFIG=without", false),
+            ("raft --config with", "OUTRIGGER_NODE_CONFIG=without", true),
+        ] {
+            write("cmdline", &flags.replace(' ', "\0"));
+            write("environ", &variables.replace(' ', "\0"));
+            assert_eq!(
+                names_client_auth(process.path()).unwrap(),
+                expected,
+                "{flags}, {variables}"
+            );
+        }
+    }
 }

@@ -32,6 +32,7 @@ pub(super) async fn one_by_one(
     saves_state: bool,
 ) -> Result<()> {
     new_release::check_edition(&found.description).await?;
+    new_release::check_client_auth(&found.description).await?;
     let problems = cluster_readiness::problems(&found.description, 0).await;
     let voters: Vec<_> = problems.iter().filter(|problem| problem.votes).collect();
     if voters.len() > 1 || voters.iter().any(|voter| voter.node.is_none()) {

@@ -73,7 +73,6 @@ async fn slow_first_node_with_a_new_disk_replaces_its_old_id() {
     for name in DATA {
         fs::remove_dir_all(first.data_dir().join(name)).unwrap();
     }
-    first.set("bootstrap = 'window'\ndiscovery_window_ms = 10000");
     first.start_all().await;
     let new = cluster.until(1, "votes", |status| status.voters.contains(&status.id)).await;
     assert_eq!(new.cluster, old.cluster);

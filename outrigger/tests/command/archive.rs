@@ -157,8 +157,7 @@ fn slow_missing_cut_and_foreign_files_are_named() {
             "rm -rf copy; cp -r archive copy; {file}; {harm}; outrigger as-of copy {when} get k"
         )
     };
-    let load =
-        |flags| format!("outrigger node new --port-base {} --load {flags}", cluster.port(2, 0));
+    let load = |flags| format!("outrigger new-cluster new --load {flags}");
     expect_outputs(
         cluster.root(),
         &[

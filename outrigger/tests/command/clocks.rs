@@ -71,13 +71,13 @@ async fn time_that_is_a_year_ahead_comes_back_also_from_a_backup() {
     let mut cluster = Cluster::new();
     let Some(variables) = fake_clock(&cluster) else { return };
     set_clock(&cluster, "+365d");
-    cluster.define(1).launch_with(&["--bootstrap", "now"], &variables);
+    cluster.define(1).new_cluster(&[]).launch_with(&["--bootstrap", "now"], &variables);
     cluster.until_voters(1, 1).await;
     assert_eq!(error_hours(&cluster, 1), 365 * 24, "the only voter is its own majority");
     let backup = &cluster.path("backup");
     succeed(&["save", backup, "--data", &cluster.directory(1)]);
     set_clock(&cluster, "+0");
-    cluster.define(2).launch(&["--load", backup]);
+    cluster.define(2).new_cluster(&["--load", backup]).launch(&[]);
     for node in [1, 2] {
         wait_until("the time is set back", || cluster.log(node).contains("is set back"));
         cluster.node(node).shut_down();

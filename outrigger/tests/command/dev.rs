@@ -87,7 +87,7 @@ fn upgrade_restarts_all_nodes_and_a_saved_state_begins_a_new_cluster() {
 
     for source in [file, &cluster.directory(2)] {
         let mut new = Cluster::new();
-        new.define(1).launch(&["--load", source]);
+        new.define(1).new_cluster(&["--load", source]).launch(&[]);
         assert_eq!(new.client(&["--timeout-ms=60000", "get", "color"]), "blue\n");
         succeed(&["stop", "--data", &new.directory(1)]);
         assert_eq!(new.node(1).exit_code(), Some(0));

@@ -112,7 +112,7 @@ fn only_the_first_node_loads_what_was_unpacked_and_only_once() {
     drop(saving);
     let unpacked = old.path("unpacked");
     fail(&["unpack", &archive, &unpacked, "--until", "999999"], "999999");
-    assert!(succeed(&["unpack", &archive, &unpacked]).contains("Unpacked the state after entry"));
+    assert!(succeed(&["unpack", &archive, &unpacked]).contains("the state after entry"));
     fail(&["unpack", &archive, &unpacked], "exists already");
     let mode = fs::metadata(&unpacked).unwrap().permissions().mode();
     assert_eq!(mode & 0o077, 0, "other users can read the data: {mode:o}");
@@ -199,7 +199,7 @@ fn settings_that_cannot_work_are_refused() {
     for (flags, reason) in [
         ("--bootstrap if-all-new", "needs --join with all nodes"),
         ("--key-source /no/such", "/no/such does not exist (--key-source)"),
-        ("--join a --load /", "cannot be combined with --join"),
+        ("--load /", "new-cluster"),
     ] {
         let words = ["node", &directory, "--port-base", &base].into_iter().chain(flags.split(' '));
         fail(&words.collect::<Vec<_>>(), reason);

@@ -74,7 +74,11 @@ fn client_needs_tls_and_a_token_with_the_right_role_as_its_password() {
     );
     cluster.start(&["--etcd", "--nodes", "1", &flags]);
     let port = cluster.port(1, ETCD);
-    expect(&cluster, &format!("--endpoints=127.0.0.1:{port}"), &[("e get a", "need TLS")]);
+    expect(
+        &cluster,
+        &format!("--endpoints=127.0.0.1:{port}"),
+        &[("e get a", "user name is empty")],
+    );
     let flags = format!(
         "--endpoints=https://127.0.0.1:{port} --insecure-skip-tls-verify --insecure-transport=false"
     );

@@ -219,7 +219,7 @@ fn load_that_a_command_breaks_continues_after_restart_and_quarantine() {
     let data = new.directory(1);
     let shows =
         |text: &str| wait_until(text, || run(&["--data", &data, "status"]).1.contains(text));
-    new.define(1).launch(&["--load", &crash(&old), "--", "python3", &dice]);
+    new.define(1).new_cluster(&["--load", &crash(&old)]).launch(&["--", "python3", &dice]);
     shows("a bug");
     succeed(&["stop", "--data", &data]);
     assert_eq!(new.node(1).exit_code(), Some(0));

@@ -56,7 +56,6 @@ fn nothing_in_the_file_is_ignored() {
         ("name = 'a'", "name has no effect (file \"f\", line 1): flag --name overrides it"),
         ("ready_file = 'a'", "ready_file has no effect"),
         ("executable = 'a'\nmachine = 'register'", "machine has no effect"),
-        ("load = 'a'\njoin = 'b'", "cannot be combined with --"),
         ("join = 'http://b:6003'", "without http://"),
         ("log_files = 'maybe'", "must be true or false"),
         ("log_files = True", "in lower case"),
@@ -132,7 +131,7 @@ fn ports_without_authentication_are_on_loopback_only() {
     let [member, machine] = [2, 5].map(|offset| cluster.port(1, offset));
     let rpc_port = format!("--member-flags=--rpc-port {member}");
     let listen = format!("--state-machine-flags=--listen 0.0.0.0:{machine}");
-    cluster.define(1).launch(&["--bootstrap=now", &rpc_port, &listen]);
+    cluster.define(1).new_cluster(&[]).launch(&["--bootstrap=now", &rpc_port, &listen]);
     wait_until("all processes run", || cluster.log(1).contains("the node is running"));
     for port in [member, machine] {
         assert!(TcpStream::connect(("127.0.0.1", port)).is_ok(), "{port}");
@@ -163,6 +162,7 @@ fn processes_follow_the_file_of_their_node_and_a_rotated_log() {
     fs::write(&file, from_notepad(&text)).unwrap();
     cluster
         .define(1)
+        .new_cluster(&[])
         .launch_with(&[], &[("OUTRIGGER_CONFIG", file.clone()), ("RUST_LOG", "".into())]);
     wait_until("the node is ready", || is_ready(&cluster, 1));
     wait_until("all processes handle signals", || cluster.log(1).contains("the node is running"));

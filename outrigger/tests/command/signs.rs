@@ -42,9 +42,9 @@ async fn all_signs_are_red_without_a_majority() {
 }
 
 #[tokio::test]
-async fn node_that_forgot_to_join_once_ends_with_code_12() {
+async fn node_that_began_a_cluster_of_its_own_ends_with_code_12() {
     let mut cluster = Cluster::form(1, LOYAL).await;
-    cluster.define(2).launch(&["--bootstrap", "now"]);
+    cluster.define(2).new_cluster(&[]).launch(&["--bootstrap", "now"]);
     cluster.until_voters(2, 1).await;
     cluster.node(2).shut_down();
     let (token, seed) = (cluster.succeed(1, &["token", "join"]), cluster.address(1, GOSSIP));
@@ -70,7 +70,7 @@ async fn member_survives_an_old_token_and_a_stranger_behind_its_join() {
     cluster.node(2).shut_down();
 
     fs::remove_dir_all(cluster.directory(1)).unwrap();
-    cluster.define(1).launch(&["--bootstrap", "now"]);
+    cluster.define(1).new_cluster(&[]).launch(&["--bootstrap", "now"]);
     cluster.until_voters(1, 1).await;
     let seed = cluster.address(1, GOSSIP);
     cluster.define(2).launch(&["--join-token", &token, "--join", &seed]);
@@ -82,7 +82,7 @@ async fn empty_replacement_joins_when_it_gets_the_token() {
     let mut cluster = Cluster::form(3, LOYAL).await;
     cluster.node(3).shut_down();
     fs::remove_dir_all(cluster.directory(3)).unwrap();
-    cluster.define(3).launch(&["--raft-flags=--discovery-window-ms=60000"]);
+    cluster.define(3).new_cluster(&[]).launch(&["--raft-flags=--discovery-window-ms=60000"]);
     wait_until("node3 waits", || cluster.log(3).contains("found an existing cluster"));
     cluster.node(3).shut_down();
     let (token, seed) = (cluster.succeed(1, &["token", "join"]), cluster.address(1, GOSSIP));

@@ -67,7 +67,7 @@ fn state_is_saved_through_a_pipe_and_text_mode_is_named() {
         ("outrigger save /dev/stdout --data data >f; outrigger raft snapshot inspect f", "intact"),
         ("outrigger raft snapshot inspect - <f", "to a file first"),
         ("echo | outrigger raft snapshot inspect /dev/stdin", "to a file first"),
-        ("outrigger node unused --load - <f", "to a file first"),
+        ("outrigger new-cluster unused --load - <f", "to a file first"),
         ("gzip <f >f.gz; outrigger raft snapshot inspect f.gz", "compressed. Unpack it"),
         (r"printf '%16s\xed\xda\x0c\xed%99s' >db; outrigger raft snapshot inspect db", "of etcd"),
         ("outrigger save f --data data", "cannot save to f: it exists"),

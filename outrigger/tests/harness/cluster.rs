@@ -92,7 +92,8 @@ impl Cluster {
         fs::create_dir_all(self.data()).expect("the root is ours");
         self.nodes.insert(node, Node::new(self.directory(node).into(), self.port(node, 0)));
         let settings = self.settings.clone();
-        self.node(node).set(&settings)
+        // Most tests are about something else than access.
+        self.node(node).set("client_auth = 'remote'").set(&settings)
     }
 
     /// Like [`Self::define`]. Node 1 creates the cluster, and the others join it. A directory without
@@ -104,7 +105,10 @@ impl Cluster {
             fs::copy(key_file().path(), key.path()).expect("the root is ours");
         }
         let join = format!("join = '{}'", self.address(1, GOSSIP));
-        self.define(node).set(if node == 1 { "bootstrap = 'now'" } else { &join })
+        let is_empty = !Path::new(&self.directory(node)).join("raft").exists();
+
+        let member = self.define(node).set(if node == 1 { "bootstrap = 'now'" } else { &join });
+        if node == 1 && is_empty { member.new_cluster(&[]) } else { member }
     }
 
     /// Starts another member. Returns its number.

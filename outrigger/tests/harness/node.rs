@@ -11,7 +11,7 @@ use protocol::settings::Program;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use super::process::{Process, binaries, search_path};
+use super::process::{Process, binaries, called, ends_with, search_path};
 use super::wait::{PATIENCE, eventually, wait_until};
 
 /// A node with the name of its directory. Dropping it kills its processes.
@@ -40,6 +40,12 @@ impl Node {
             self.settings.push(line.to_owned());
         }
         fs::write(self.dir.with_extension("toml"), self.settings.join("\n")).expect("it is ours");
+        self
+    }
+
+    /// Lets the node begin a cluster at its next start.
+    pub(crate) fn new_cluster(&mut self, flags: &[&str]) -> &mut Self {
+        ends_with(called("outrigger").arg("new-cluster").arg(&self.dir).args(flags), 0, &[]);
         self
     }
 

@@ -25,7 +25,7 @@ use raft::pipeline::digest_commits::CommitsStatus;
 use raft::pipeline::digest_entries::{Condition, EntriesEvent, Greeted};
 use raft::pipeline::local_snapshots::LocalSnapshots;
 use raft::pipeline::machine_link::KnownMachine;
-use raft::settings::ClientAccess;
+use raft::settings::{ClientAccess, ClientAuth};
 use raft::snapshots::storage::Store;
 use raft::wal::RealDisk;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -146,7 +146,7 @@ fn shared(dir: &tempfile::TempDir) -> Handles {
         tick: Duration::from_millis(10),
         request_timeout: Duration::from_secs(1),
         fsync: true,
-        access: ClientAccess::default(),
+        access: ClientAccess { auth: ClientAuth::Remote, ..ClientAccess::default() },
         key_file: KeyFile::new(dir.path().join("cluster.key")),
         reports: Arc::default(),
         metrics: Arc::default(),

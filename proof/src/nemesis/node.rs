@@ -197,7 +197,12 @@ impl Node {
             command.args(["--name", &place.name, "--join", &place.seeds.join(",")]);
             command.args(["--bind", &place.address, "--port-base", &place.port_base.to_string()]);
             command.args([MEMBER_FLAGS, "--raft-flags", &RAFT_FLAGS.join(" ")]);
-            command.args(std::mem::take(&mut self.creates_cluster).then_some("--bootstrap=now"));
+            if std::mem::take(&mut self.creates_cluster) {
+                let mut founding = std::process::Command::new(self.binaries.join("outrigger"));
+                let founded = founding.arg("new-cluster").arg(self.data()).output()?;
+                anyhow::ensure!(founded.status.success(), "new-cluster has failed: {founded:?}");
+                command.arg("--bootstrap=now");
+            }
             command.args((place.node_kind == NodeKind::Etcd).then_some("--etcd"));
         }
         if let NodeKind::Program(program) = &place.node_kind {

@@ -32,7 +32,11 @@ impl File {
         &self.path
     }
 
-    pub(super) fn read(path: &Path) -> Result<Self, SettingError> {
+    /// Reads the file, and checks only its syntax.
+    ///
+    /// # Errors
+    /// It cannot be read, or is not TOML.
+    pub fn read(path: &Path) -> Result<Self, SettingError> {
         let path = path.to_owned();
         let text = match text_file::read(&path, MAX_FILE_BYTES) {
             Ok(text) => text,

@@ -23,11 +23,19 @@ pub struct ClientAccess {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClientAuth {
-    /// Clients on other machines
-    #[default]
+    /// Only clients on other machines. A proxy on this machine needs none, either
     Remote,
     /// All clients
+    #[default]
     All,
     /// No client: every process that reaches the ports can read and write
     None,
+}
+
+#[cfg(test)]
+impl ClientAccess {
+    /// As for `outrigger dev`.
+    pub(crate) fn open() -> Self {
+        Self { auth: ClientAuth::Remote, ..Self::default() }
+    }
 }

@@ -72,7 +72,7 @@ pub(crate) fn differences(directory: &Path) -> Differences {
 }
 
 /// Whether the node in this directory has started over. It then never creates a cluster.
-pub(crate) fn has_happened(directory: &Path) -> bool {
+pub fn has_happened(directory: &Path) -> bool {
     directory.join("member").join(STARTED_OVER).exists()
 }
 

@@ -74,7 +74,7 @@ pub enum RunError {
     /// The directory of --load is not the data directory of a node, or the node had no data yet.
     #[error(
         "there is no data of a node. Name the directory that contains raft/. An archive is loaded by \
-         `outrigger node --load`. Keys of etcd are copied with etcd_copy.py: see docs/store/etcd.md"
+         `outrigger new-cluster --load`. Keys of etcd are copied with etcd_copy.py: see docs/store/etcd.md"
     )]
     NothingToLoad,
     /// An earlier start with --load was interrupted.

@@ -38,6 +38,26 @@ pub(super) fn check_finished(data_dir: &DataDir) -> Result<(), RunError> {
     Ok(())
 }
 
+/// Finds what can be known of a source without a node that loads it.
+///
+/// # Errors
+/// The file is no intact backup, or the directory is not that of a stopped node.
+pub fn check_source(source: &Path) -> Result<(), RunError> {
+    if !source.is_dir() {
+        return Saved::of_file(source).map(drop);
+    }
+    let path = source.join("raft");
+    let opened = if identity::exists(&path) {
+        DataDir::open(&path).map(drop).map_err(RunError::from)
+    } else {
+        Err(RunError::NothingToLoad)
+    };
+    opened.map_err(|error| RunError::LoadNode {
+        directory: source.to_owned(),
+        source: Box::new(error),
+    })
+}
+
 /// Creates a cluster with this node as its only voter. `source` is a snapshot file, or the data
 /// directory of another node. Does nothing if this node has already started in a cluster. After a
 /// crash in the middle, it begins again.

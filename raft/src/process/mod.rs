@@ -37,6 +37,7 @@ use tokio::time::timeout;
 
 pub use self::drain::ARCHIVER_VARIABLE;
 pub use self::error::RunError;
+pub use self::load::check_source;
 pub use self::main::main;
 pub use self::stored::{StorageOptions, Stored};
 pub use jump::{FIRST_INDEX_VARIABLE, MAX_FIRST_INDEX};

@@ -333,6 +333,7 @@ fn announce(config: &Config, ports: Ports) -> Result<(), RunError> {
     let Some(path) = &config.ready_file else { return Ok(()) };
     let ready = serde_json::json!({
         "pid": std::process::id(), "raft": address.to_string(), "http": http.to_string(), "etcd": etcd,
+        "client_auth": config.access.auth,
     });
     text_file::replace(path, &format!("{ready}\n"))
         .map_err(|source| RunError::ReadyFile { path: path.display().to_string(), source })

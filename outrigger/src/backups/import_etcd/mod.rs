@@ -96,7 +96,9 @@ pub(crate) fn run(Import { source, file }: &Import) -> Result<ExitCode> {
         ));
         return Ok(ExitCode::from(SOURCE_HAS_CHANGED));
     }
-    print(&format!("To begin a cluster with it: outrigger node DIR --etcd --load {name}\n"));
+    print(&format!(
+        "To begin a cluster with it: outrigger new-cluster DIR --load {name}, and then outrigger node DIR --etcd\n"
+    ));
     Ok(ExitCode::SUCCESS)
 }
 

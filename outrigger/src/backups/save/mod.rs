@@ -163,7 +163,7 @@ fn run_once(save: &Save) -> Result<ExitCode> {
         (None, []) => String::new(),
         (None, program) => format!(" -- {}", program.join(" ")),
     };
-    let start = if source.is_whole_cluster() { "dev" } else { "node NEW_DIR" };
+    let start = if source.is_whole_cluster() { "dev" } else { "new-cluster NEW_DIR" };
     succeed_with(&format!(
         "Saved the state up to entry {index} in {file} ({bytes} bytes).{tried}\nTo begin a new cluster \
          with it: {outrigger} {start} --load {file}{program}"

@@ -35,7 +35,7 @@ const NO_NODE_HERE: &str = "no node of this user runs on this machine. From anot
     --endpoints HOST:6004, and set OUTRIGGER_TOKEN to a token of `outrigger token admin`";
 const NO_LEADER: &str = "no leader answers, so the newest state is not known. Start the missing \
     nodes; `outrigger status --all` shows them. If most nodes are lost for good, save what a running \
-    node has with --stale, or stop it and begin a new cluster with its directory: outrigger node \
+    node has with --stale, or stop it and begin a new cluster with its directory: outrigger new-cluster \
     NEW_DIR --load OLD_DIR";
 const NO_ANSWER: &str = "no node answers. Check that the nodes run, and that the endpoints and the \
     token are right";
@@ -319,7 +319,7 @@ fn warn_of_age(NodeStatus { name, last_index, .. }: &NodeStatus, index: u64) {
     if index < *last_index {
         eprint_line(&format!(
             "warning: it ends at entry {index}, but the log of {name} goes on to {last_index}. To keep \
-             those entries too, stop {name} and begin with its directory: outrigger node NEW_DIR --load OLD_DIR"
+             those entries too, stop {name} and begin with its directory: outrigger new-cluster NEW_DIR --load OLD_DIR"
         ));
     }
 }

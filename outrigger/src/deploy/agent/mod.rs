@@ -168,6 +168,7 @@ impl Agent {
             Request::Await => node::await_ready()?,
             Request::Disable { stops } => web::disable().and_then(|()| service::disable(stops))?,
             Request::Tidy => service::enable().map(|()| trees::tidy())?,
+            Request::NewCluster => service::new_cluster()?,
             Request::SetAside => service::set_aside()?,
             Request::NoteUnwatched(Some(text)) => {
                 _ = trees::replace(UNWATCHED.as_ref(), text.as_bytes(), 0o600, 0)?;

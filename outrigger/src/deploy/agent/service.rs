@@ -32,6 +32,10 @@ fn property(name: &str) -> Result<String> {
     systemctl(&["show", "--value", "--property", name])
 }
 
+fn data_directory() -> &'static str {
+    if Path::new(DATA).exists() { DATA } else { PRIVATE_DATA }
+}
+
 /// Returns all facts but those that the node tells.
 pub(super) fn look() -> Result<Facts> {
     /// The executable is large, and only this process replaces it.
@@ -39,7 +43,7 @@ pub(super) fn look() -> Result<Facts> {
     let files = setup::ALL
         .iter()
         .filter_map(|path| Some(((*path).to_owned(), fs::read_to_string(path).ok()?)));
-    let data = Path::new(if Path::new(DATA).exists() { DATA } else { PRIVATE_DATA });
+    let data = Path::new(data_directory());
     let mut installed = INSTALLED.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     let file = fs::metadata(EXECUTABLE).ok();
     if installed.as_ref().map(|it| it.0.modified().ok())
@@ -138,6 +142,14 @@ pub(super) fn set_aside() -> Result<()> {
     systemctl(&["stop"])?;
     ensure!(look()?.cluster.is_none(), "its node has joined a cluster meanwhile");
     Ok(fs::rename(PRIVATE_DATA, format!("{PRIVATE_DATA}.unused-{}", protocol::wall_clock_ms()))?)
+}
+
+/// systemd gives the directory to the service's user when it starts the node.
+pub(super) fn new_cluster() -> Result<()> {
+    run(&mut command("systemctl", &["daemon-reload"]))?;
+    systemctl(&["stop"])?;
+    run(&mut command(EXECUTABLE, &["new-cluster", data_directory(), "--config", setup::NODE]))?;
+    Ok(())
 }
 
 pub(super) fn disable(stops: bool) -> Result<()> {

@@ -20,7 +20,7 @@ use crate::backups::places::{self, CREDENTIALS_VARIABLE};
 use crate::backups::save::LAST_UPLOAD;
 use crate::backups::succession;
 use crate::os::error::usage;
-use crate::os::shell::invoked_as;
+use crate::os::shell::{for_shell, invoked_as};
 use crate::os::waiting::pause;
 use crate::supervisor::this_executable;
 
@@ -97,7 +97,11 @@ impl ArchiveArgs {
     }
 
     /// A node never restores by itself, because the old machine may still be alive. But it must not begin empty, either.
-    pub(super) fn look_before_founding(&self, waiting: &mut Waiting) -> Result<()> {
+    pub(super) fn look_before_founding(
+        &self,
+        directory: &Path,
+        waiting: &mut Waiting,
+    ) -> Result<()> {
         let Some(place) = &self.archive else { return Ok(()) };
         let (bucket, mut told) = (places::open_bucket(place)?, String::new());
         let ids = loop {
@@ -120,11 +124,20 @@ impl ArchiveArgs {
             [id] => id,
             _ => "ID",
         };
+        let files = [
+            ("--archive-key-file", &self.archive_key_file),
+            ("--archive-credentials", &self.archive_credentials),
+        ];
+        let flag = |(name, file): (&str, &Option<PathBuf>)| {
+            file.as_deref().map_or_default(|file| format!(" {name} {}", for_shell(file)))
+        };
         bail!(usage(format!(
             "this node is empty, but its bucket has an archive, so it begins no new cluster:\n{}\nIf the old cluster is gone for good, \
-             start the node once with: {} node … --load {address}/{id} --replaces {id}\nIf it still runs, --join it. For a new cluster, name another prefix",
+             run this once, and start the node again: {} new-cluster {} --load {address}/{id} --replaces {id}{}\nIf it still runs, --join it. For a new cluster, name another prefix",
             places::ends_of(&bucket, &ids)?,
             invoked_as(),
+            for_shell(directory),
+            files.map(flag).concat(),
         )))
     }
 

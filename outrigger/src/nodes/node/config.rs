@@ -16,7 +16,7 @@ use protocol::settings::{
 use super::Node;
 use crate::os::error::usage;
 use crate::os::variables;
-use crate::supervisor::{Bootstrap, NodeSettings};
+use crate::supervisor::NodeSettings;
 
 /// Keys for the arguments that are not flags.
 const POSITIONAL_KEYS: [&str; 2] = ["data_dir", "program"];
@@ -51,9 +51,6 @@ impl Config {
             usage("name the data directory: node DIR, or data_dir in the file of --config")
         })?;
         let mut node = super::settings(&mut given, dir);
-        if node.load.is_some() && !node.seeds.is_empty() && node.bootstrap != Bootstrap::IfAllNew {
-            return Err(usage("--load creates a cluster, and cannot be combined with --join"));
-        }
         for (key, variable) in [("log", "OUTRIGGER_LOG"), ("log_format", "OUTRIGGER_LOG_FORMAT")] {
             if let (Source::Flag(_), Some(values)) = (sources.of(key), matches.get_raw(key)) {
                 node.variables.extend(values.map(|value| (variable, value.to_owned())));
@@ -79,6 +76,7 @@ impl Config {
     fn add_rows(&mut self, own_keys: Vec<String>, sources: &Sources) -> Result<()> {
         self.add(None, Row::all(own_keys, &self.given, sources).map_err(usage)?);
         let raft = self.add_process::<raft::settings::Settings>(Program::Raft)?;
+        self.node.is_listed = raft.peers().is_some();
         (self.node.raft_port, self.etcd_port) = (Some(raft.raft_port), raft.etcd_port);
         self.add_process::<member::settings::Flags>(Program::Member)?;
         if self.node.programs.executable.is_none() {

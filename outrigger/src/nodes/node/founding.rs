@@ -1,88 +1,141 @@
-//! `--bootstrap if-all-new`: all nodes have the same `--join`, and the first one in it creates the cluster.
-//!
-//! It does so only when each of the others has said that it belongs to none. So a first node that has lost
-//! its disk waits for the others, however long they are down. Its processes start after that is decided,
-//! because `--load` needs a directory in which none has run.
+//! Whether a node continues with its data, joins a cluster, or begins one. It never begins one by itself.
 
-use std::time::Duration;
+use std::fs;
+use std::path::Path;
 
-use anyhow::{Result, bail};
-use raft::membership::identity;
-use raft_client::Credentials;
-use tracing::{info, warn};
+use anyhow::{Result, bail, ensure};
+use protocol::machine::versions::LOADED_LINK;
+use protocol::member::PEERS_FILE;
+use raft::archive::Archive;
+use raft::membership::{identity, start_over};
+use tracing::warn;
 
-use super::others::{self, Answer};
+use super::new_cluster::Order;
 use super::waiting::Waiting;
-use crate::os::error::{CommandError, usage};
-use crate::os::signals::StopSignals;
-use crate::os::waiting::runtime;
-use crate::supervisor::{Bootstrap, NodeSettings};
+use super::{Node, all_new};
+use crate::os::error::usage;
+use crate::os::shell::{for_shell, invoked_as};
+use crate::supervisor::{
+    Bootstrap, FETCHED, NodeSettings, ORDER_FILE, check_load, first_index_variable,
+};
 
-const INTERVAL: Duration = Duration::from_millis(500);
+/// Sets the `bootstrap` and the `load` of a node, which has neither so far. `directory` is the real path of its data.
+pub(super) fn decide(given: &Node, node: &mut NodeSettings, directory: &Path) -> Result<()> {
+    if identity::has_cluster(&directory.join("raft")) {
+        return continue_with_data(node, directory);
+    }
 
-/// Turns [`Bootstrap::IfAllNew`] into what holds for this node. Only the one that creates the cluster loads.
-pub(super) fn decide(node: &mut NodeSettings, waiting: &mut Waiting) -> Result<()> {
-    let Some(first) = node.seeds.first() else {
-        bail!(usage(
-            "--bootstrap if-all-new needs --join with all nodes, in the same order everywhere"
-        ));
-    };
-    let creates = if identity::has_cluster(&node.dir.join("raft")) {
-        false
-    } else if node.is_at(first) {
-        runtime()?.block_on(are_all_new(node, waiting))?
-    } else {
-        info!(first, "joining the cluster. If there is none, the first node of --join creates it");
-        false
-    };
-    node.bootstrap = if creates { Bootstrap::IfNone } else { Bootstrap::Never };
-    node.load.take_if(|_| !creates);
+    let mut waiting = Waiting::new(directory.to_owned());
+    if let Some(order) = Order::read(directory)? {
+        return follow(&order, given, node, directory, &mut waiting);
+    }
+    if given.bootstrap == Some(Bootstrap::IfAllNew) {
+        if all_new::is_founder(node, &mut waiting)? {
+            found_for_all(given, node, directory, &mut waiting)?;
+        }
+        return Ok(());
+    }
+
+    if !can_join(given, node, directory) {
+        given.archive.look_before_founding(directory, &mut waiting)?;
+        bail!(usage(what_to_type(given, &node.dir)));
+    }
+    if given.load.is_some() {
+        warn!("--load is ignored, and this node joins. Only `outrigger new-cluster` restores");
+    }
     Ok(())
 }
 
-async fn are_all_new(node: &NodeSettings, waiting: &mut Waiting) -> Result<bool> {
-    let mut stops = StopSignals::listen()?;
-    tokio::select! {
-        are_new = ask_until_known(node, waiting) => Ok(are_new),
-        () = stops.recv() => Err(CommandError::Interrupted.into()),
+fn continue_with_data(node: &mut NodeSettings, directory: &Path) -> Result<()> {
+    // Neither exists after the second start.
+    for used in [ORDER_FILE, FETCHED] {
+        drop(fs::remove_file(directory.join(used)));
     }
+    // A load that was interrupted still needs the versions of the program from its source.
+    node.load = fs::read_link(directory.join("raft").join(LOADED_LINK)).ok();
+
+    // The first release had no key. Nobody could give one to a node that names no other.
+    let key_file = node.key_file();
+    if node.is_introducer && node.join_token.is_none() && !key_file.path().exists() {
+        key_file.create()?;
+    }
+    Ok(())
 }
 
-async fn ask_until_known(node: &NodeSettings, waiting: &mut Waiting) -> bool {
-    let (addresses, mut reported) = (node.others(), String::new());
-    // A single node creates its own key.
-    while !addresses.is_empty() {
-        let key_file = node.key_file();
-        if !matches!(key_file.read(), Ok(Some(_))) {
-            waiting.set(&format!("the cluster key in {}", key_file.path().display()));
-            reported.clear();
-        }
-        let credentials = Credentials::from_keys(&key_file.wait().await);
-        let mut waits = Vec::new();
-        for (address, answer) in others::ask(&addresses, &credentials).await {
-            match answer {
-                Answer::Member => {
-                    info!(address, "found the cluster; joining it");
-                    return false;
-                }
-                Answer::New => {}
-                Answer::Refuses(reason) | Answer::Silent(reason) => {
-                    waits.push(format!("{address}: {reason}"));
-                }
-            }
-        }
-        let waits = waits.join("; ");
-        if waits.is_empty() {
-            break;
-        } else if waits != reported {
-            waiting.set(&format!(
-                "the other nodes of --join, because it is empty, and they may have a cluster. Start them: {waits}"
-            ));
-            warn!("this node is empty. It waits for the others, which may have a cluster: {waits}");
-            reported = waits;
-        }
-        tokio::time::sleep(INTERVAL).await;
+fn follow(
+    order: &Order,
+    given: &Node,
+    node: &mut NodeSettings,
+    directory: &Path,
+    waiting: &mut Waiting,
+) -> Result<()> {
+    if node.join_token.is_some() {
+        let place = directory.display();
+        ensure!(
+            order.load.is_none(),
+            usage(format!(
+                "this node has a join token, but {place} has the data for a new cluster. Remove the token. \
+                 To join instead, empty that directory"
+            ))
+        );
+        warn!("this node has a join token, so it joins, although `new-cluster` was run here");
+        return Ok(fs::remove_file(directory.join(ORDER_FILE))?);
     }
-    info!("no node of --join has a cluster; creating it");
-    true
+    if order.load.is_none() {
+        given.archive.look_before_founding(directory, waiting)?;
+    }
+
+    // The command may have been typed on a machine whose cluster is alive, so the node looks for that first.
+    let skips_look = given.bootstrap == Some(Bootstrap::Now);
+    node.bootstrap = if skips_look { Bootstrap::Now } else { Bootstrap::IfNone };
+    node.load = order.load.as_ref().map(|load| directory.join(load));
+    node.variables.extend(first_index_variable(order.first_index));
+    check_load(node.load.as_deref())
+}
+
+/// All other nodes have said that they are new, which is as good as the operator's command.
+fn found_for_all(
+    given: &Node,
+    node: &mut NodeSettings,
+    directory: &Path,
+    waiting: &mut Waiting,
+) -> Result<()> {
+    let mut order = Order::default();
+    if let Some(source) = &given.load {
+        check_load(Some(source))?;
+        if Archive::is_at(source) || bucket::Address::is_meant(source) {
+            waiting.set(&format!("its data, which it reads from the archive {}", source.display()));
+        }
+        let fetched = given.restore(source, Some(&node.programs)).fetch(directory)?;
+        order = Order { load: Some(std::path::absolute(fetched)?), first_index: given.first_index };
+    } else {
+        given.check_without_load()?;
+    }
+
+    order.write(directory)?;
+    follow(&order, given, node, directory, waiting)
+}
+
+/// Whether the node has a way to its cluster.
+fn can_join(given: &Node, node: &NodeSettings, directory: &Path) -> bool {
+    let is_told = !node.seeds.is_empty() || node.join_token.is_some() || node.is_listed;
+    let peers = fs::read_to_string(directory.join("member").join(PEERS_FILE)).unwrap_or_default();
+    let remembers = !peers.trim().is_empty() || start_over::has_happened(directory);
+    // Such a directory is not empty, and `raft` says what is wrong with it.
+    let raft = directory.join("raft");
+    let lacks_identity = raft.join("wal").exists() && !identity::exists(&raft);
+
+    is_told || remembers || lacks_identity || given.bootstrap == Some(Bootstrap::Never)
+}
+
+fn what_to_type(given: &Node, directory: &Path) -> String {
+    let place = for_shell(directory);
+    let command = format!("{} new-cluster {place}", invoked_as());
+    let source = given.load.as_deref().map_or_else(|| "BACKUP".to_owned(), for_shell);
+    format!(
+        "the node in {place} has no data, and begins no cluster by itself, because its old one may still exist.\n\
+         To join a cluster, add --join HOST, and set OUTRIGGER_JOIN_TOKEN to the output of `outrigger token join`.\n\
+         To begin a new cluster, run one of these once, and start the node again:\n  \
+         {command}\n  {command} --load {source}"
+    )
 }

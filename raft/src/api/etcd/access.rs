@@ -110,7 +110,7 @@ fn certified(peer: &Peer, headers: &HeaderMap) -> Result<Option<Arc<Identity>>, 
 }
 
 fn require_encryption(caller: &Caller) -> Result<(), Status> {
-    if caller.peer.role.is_some() || caller.peer.presented.is_some() {
+    if caller.peer.role.is_some() || caller.peer.is_local || caller.peer.presented.is_some() {
         return Ok(());
     }
     Err(Status::permission_denied(if caller.shared().access.https.is_some() {

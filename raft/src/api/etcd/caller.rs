@@ -59,6 +59,7 @@ pub(super) struct Peer {
     pub(super) address: String,
     /// Its role without a token.
     pub(super) role: Option<Role>,
+    pub(super) is_local: bool,
     /// Whether it has made a call that needs a role. Otherwise its connection is closed soon.
     pub(super) has_had_a_role: AtomicBool,
     /// If the connection is encrypted.

@@ -27,7 +27,7 @@ use super::paced::Paced;
 use super::{http2, routes};
 use crate::api::calls::ClientServer;
 use crate::api::connection_limits::{SilentConnections, WRITE_TIMEOUT_MS, close_if_unread};
-use crate::api::handles::Handles;
+use crate::api::handles::{Handles, is_from_this_machine};
 use crate::api::http::{https, refuse};
 use crate::pipeline::backlog::Backlog;
 
@@ -99,6 +99,7 @@ impl Port {
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         close_if_unread(&io, WRITE_TIMEOUT_MS);
         let role = self.shared.role_without_credentials(&io);
+        let is_local = is_from_this_machine(&io);
         let address = io.tcp().and_then(|stream| stream.peer_addr().ok());
         let address = address.map_or_default(|address| address.to_string());
         let mut stopping = self.stopping.clone();
@@ -120,6 +121,7 @@ impl Port {
                 .for_client(Role::Write, address.clone()),
             address,
             role,
+            is_local,
             has_had_a_role: role.is_some().into(),
             presented: presented.clone(),
             stopping: stopping.clone(),

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use protocol::keys::KeyFile;
 use protocol::token::Role;
 use protocol::wire::Io;
-use protocol::wire::net::TcpStream;
 use tokio::sync::{Mutex, Semaphore, mpsc, watch};
 use tokio::time::timeout;
 
@@ -133,9 +132,9 @@ impl Handles {
             // Only processes of the same user can connect.
             Io::Unix(_) => Some(Role::Join),
             Io::Tls(_) => None,
-            Io::Tcp(stream) => {
+            Io::Tcp(_) => {
                 let needs_none = match self.access.auth {
-                    ClientAuth::Remote => is_from_this_machine(stream),
+                    ClientAuth::Remote => is_from_this_machine(io),
                     ClientAuth::All => false,
                     ClientAuth::None => true,
                 };
@@ -145,7 +144,9 @@ impl Handles {
     }
 }
 
-fn is_from_this_machine(stream: &TcpStream) -> bool {
+/// Nobody on the network can read such a connection, so a token needs no encryption on it.
+pub(crate) fn is_from_this_machine(io: &Io) -> bool {
+    let Some(stream) = io.tcp() else { return true };
     let (Ok(peer), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else { return false };
     let peer = peer.ip().to_canonical();
     peer.is_loopback() || peer == local.ip().to_canonical()
@@ -187,7 +188,7 @@ impl Handles {
             tick: Duration::from_millis(10),
             request_timeout: Duration::from_secs(10),
             fsync: true,
-            access: ClientAccess::default(),
+            access: ClientAccess::open(),
             key_file: KeyFile::new(dir.path().join(KEY_FILE)),
             metrics: Arc::clone(&reports.metrics),
             reports,

@@ -1,8 +1,7 @@
 //! Access control of the HTTP port.
 //!
-//! Clients on this machine can read and write without a token. But a web page of another site can
-//! make a browser on this machine send requests. Requests that may come from such a page are
-//! refused. Clients on other machines need HTTPS, and a token or a certificate.
+//! By default, each client needs a token or a certificate, and on another machine HTTPS. Where clients need no token, a web
+//! page of another site can make a browser on this machine send requests. Requests that may come from such a page are refused.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Once};
@@ -140,22 +139,33 @@ pub(super) async fn require_token(
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
-    let path = request.uri().path();
-    if OPEN_ROUTES.contains(&path) || is_file_of_page(path) {
+    if !has_no_data(request.uri().path()) {
+        require_one_host(&request)?;
+        admit(&api, &mut request, true).await?;
+    }
+    Ok(next.run(request).await)
+}
+
+/// For clients whose token crosses a network.
+pub(super) async fn require_encryption(
+    State(api): State<Api>,
+    request: Request,
+    next: Next,
+) -> Result<Response, Problem> {
+    if api.is_encrypted || has_no_data(request.uri().path()) {
         return Ok(next.run(request).await);
     }
-    require_one_host(&request)?;
-    if !api.is_encrypted {
-        let detail = if api.shared().access.https.is_some() {
-            "clients on other machines need HTTPS and a token. Use https:// in the URL"
-        } else {
-            "clients on other machines need HTTPS and a token. Start raft with --http-certificate, or \
-             with --client-auth none if all clients can be trusted"
-        };
-        return Err(Problem::new(Kind::Denied, detail));
-    }
-    admit(&api, &mut request, true).await?;
-    Ok(next.run(request).await)
+    let detail = if api.shared().access.https.is_some() {
+        "clients on other machines need HTTPS and a token. Use https:// in the URL"
+    } else {
+        "clients on other machines need HTTPS and a token. Start raft with --http-certificate, or \
+         with --client-auth none if all clients can be trusted"
+    };
+    Err(Problem::new(Kind::Denied, detail))
+}
+
+fn has_no_data(path: &str) -> bool {
+    OPEN_ROUTES.contains(&path) || is_file_of_page(path)
 }
 
 fn is_file_of_page(path: &str) -> bool {

@@ -15,7 +15,7 @@ use super::{
     access, body, cors, health, httpraft, https, kv, kv_json, log, page, prometheus, raw, status,
     tables, watch,
 };
-use crate::api::handles::Handles;
+use crate::api::handles::{Handles, is_from_this_machine};
 use crate::api::live::LiveQueries;
 
 fn router(api: Api) -> Router {
@@ -65,8 +65,10 @@ pub(super) struct Routers {
 struct Routes {
     /// For clients that need no token.
     open: Router,
-    /// For clients on other machines.
-    with_token: Router,
+    /// For the other clients on this machine.
+    local: Router,
+    /// For the other clients on other machines.
+    remote: Router,
 }
 
 impl Routes {
@@ -74,10 +76,12 @@ impl Routes {
         let api = Api::new(shared, live, is_encrypted);
         let refuse = middleware::from_fn_with_state(api.clone(), access::refuse_other_sites);
         let require = middleware::from_fn_with_state(api.clone(), access::require_token);
+        let encrypt = middleware::from_fn_with_state(api.clone(), access::require_encryption);
         let cors = middleware::from_fn_with_state(api.clone(), cors::answer);
         Self {
             open: router(api.clone()).layer(refuse).layer(cors.clone()),
-            with_token: router(api).layer(require).layer(cors),
+            local: router(api.clone()).layer(require.clone()).layer(cors.clone()),
+            remote: router(api).layer(require).layer(encrypt).layer(cors),
         }
     }
 }
@@ -92,10 +96,12 @@ impl Routers {
     /// Encrypts the connection if the client asks for it, and returns the routes for the client.
     pub(super) async fn accept(&self, io: Io) -> io::Result<(Io, Router, Option<Arc<Presented>>)> {
         let needs_no_token = self.shared.role_without_credentials(&io).is_some();
+        let is_local = is_from_this_machine(&io);
         let (io, presented) =
             https::accept(self.shared.access.https.clone(), io, &self.shared.node).await?;
         let routes = if matches!(io, Io::Tls(_)) { &self.https } else { &self.http };
-        let router = if needs_no_token { &routes.open } else { &routes.with_token };
+        let with_token = if is_local { &routes.local } else { &routes.remote };
+        let router = if needs_no_token { &routes.open } else { with_token };
         Ok((io, router.clone(), presented))
     }
 }
@@ -113,4 +119,30 @@ async fn method_not_allowed() -> Problem {
         Kind::MethodNotAllowed,
         "this route needs another method, see the header Allow. `curl -d TEXT` sends a POST",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::{Body, to_bytes};
+    use axum::extract::Request;
+    use hyper::service::Service;
+    use hyper_util::service::TowerToHyperService;
+
+    use super::*;
+
+    /// No test can connect from another machine.
+    #[tokio::test]
+    async fn clients_on_other_machines_need_https() {
+        let (_directory, handles, _events) = Handles::for_tests();
+        let Routers { http, https, .. } = Routers::new(Arc::new(handles));
+
+        for (routes, reason) in [(http, "need HTTPS"), (https, "no valid token")] {
+            let request = Request::get("/v1/status").header("host", "x").body(Body::empty());
+            let response =
+                TowerToHyperService::new(routes.remote).call(request.unwrap()).await.unwrap();
+            assert_eq!(response.status(), 401);
+            let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+            assert!(String::from_utf8_lossy(&body).contains(reason), "{body:?}");
+        }
+    }
 }

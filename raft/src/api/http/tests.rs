@@ -90,7 +90,7 @@ struct Served {
 }
 
 async fn serve(script: Script) -> Served {
-    serve_as(script, ClientAccess::default(), Connections::new).await
+    serve_as(script, ClientAccess::open(), Connections::new).await
 }
 
 async fn serve_as(
@@ -218,7 +218,7 @@ async fn https_takes_the_quick_curve_at_once_and_the_slow_one_if_it_must() {
     use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 
     let https = https::read(&test_file("certificate.pem"), &test_file("key.pem")).ok();
-    let access = ClientAccess { https, ..ClientAccess::default() };
+    let access = ClientAccess { https, ..ClientAccess::open() };
     let served = serve_as(Script::default(), access, Connections::new).await;
     for kx_groups in [vec![X25519, SECP256R1, SECP384R1], vec![SECP256R1], vec![SECP384R1]] {
         let first = kx_groups[0].name();
@@ -243,18 +243,21 @@ async fn send_encrypted(address: SocketAddr, request: &str) -> String {
 }
 
 #[tokio::test]
-async fn remote_clients_need_https_and_a_token() {
+async fn clients_need_a_token_by_default() {
     let https = https::read(&test_file("certificate.pem"), &test_file("key.pem")).unwrap();
-    let access =
-        ClientAccess { auth: ClientAuth::All, https: Some(https), ..ClientAccess::default() };
+    let access = ClientAccess { https: Some(https), ..ClientAccess::default() };
     let served = serve_as(Script::default(), access, Connections::new).await;
     let get = |headers: &str| {
         format!("GET /v1/status HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{headers}\r\n")
     };
     let token = |role| Token::new(&served.keys, role, TIMEOUT, &[]);
     let bearer = |role| format!("Authorization: Bearer {}\r\n", token(role));
-    let refused = served.send(get(&bearer(Role::Admin))).await;
-    assert_eq!(refused.problem(), "401 denied refused", "no HTTPS");
+    assert_eq!(served.send(get("")).await.problem(), "401 denied refused");
+    assert_eq!(
+        served.send(get(&bearer(Role::Read))).await.status,
+        200,
+        "this machine needs no HTTPS"
+    );
     assert_eq!(served.send(get("").replace("/v1/status", "/livez")).await.status, 200);
     for (request, status) in [
         (get(""), "401"),

@@ -85,7 +85,7 @@ async fn silent_connections_do_not_block_other_clients() {
 async fn unfinished_request_head_times_out() {
     let impatient =
         |stopping| Connections::new(stopping).with_head_timeout(Duration::from_millis(50));
-    let served = serve_as(Script::default(), ClientAccess::default(), impatient).await;
+    let served = serve_as(Script::default(), ClientAccess::open(), impatient).await;
     for half in ["", "GET /livez HTTP/1.1\r\nHost: x\r\n"] {
         assert!(!served.exchange(half.as_bytes()).await.starts_with(b"HTTP/1.1 200"), "{half}");
     }
