@@ -29,7 +29,7 @@ x-environment: &environment
   OUTRIGGER_LOG: ${OUTRIGGER_LOG:-}
 
 services:
-  # Creates the cluster at the first start and accepts joins. Otherwise a normal node.
+  # Creates the cluster at the first start, notes that beside the key, and accepts joins. Otherwise a normal node.
   introducer:
     <<: *node
     # Only this service builds the image.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Starts the node of a container: selects its data directory and runs the supervisor there.
 #
-#   start.sh introducer     the node that creates the cluster and accepts joins; it uses /data
+#   start.sh introducer     the node that creates the cluster, once, and accepts joins; it uses /data
 #   start.sh worker         a node that joins; it uses a free directory of /data/1, /data/2, …
 #
 # Both accept `-- PROGRAM ARGUMENTS`: the program to run as the state machine.
@@ -72,11 +72,30 @@ find_slot() {
   fail "all $most_slots slots in $volume are in use"
 }
 
+# Lets the introducer begin a cluster, unless there has been one. The note of that is beside the
+# cluster key, whose volume outlasts the loss of the introducer's own.
+found_once() {
+  local key=${OUTRIGGER_KEY_FILE:-$directory/cluster.key} identity=
+  local note=${key%/*}/cluster-exists
+  { read -r identity <"$directory/raft/identity"; } 2>/dev/null
+  if [[ $identity =~ \"cluster\":\"([0-9a-f]+)\" ]]; then
+    # A node with data must start, also if the volume is full.
+    { echo "${BASH_REMATCH[1]}" >"$note" && sync "$note" "${note%/*}"; } || echo "start.sh: cannot write $note" >&2
+  elif [[ -e $directory/raft/new-cluster || ! -e $note ]]; then
+    [[ -e $directory/raft/new-cluster ]] || outrigger new-cluster "$directory" >/dev/null || exit
+    { : >>"$note" && sync "$note" "${note%/*}"; } || fail "cannot write $note. Make its volume writable for user $(id -u)"
+  else
+    echo "start.sh: this node is empty, but $note says that there is a cluster. It waits for the workers." \
+      "To begin a new cluster, delete all volumes: docker-compose down -v"
+  fi
+}
+
 role=${1:-}
 case $role in
   introducer)
     directory=$volume
     claim "$directory" || fail "$directory is in use by another container, or not writable for user $(id -u)"
+    found_once
     name=introducer bootstrap=if-none
     ;;
   worker)

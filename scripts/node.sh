@@ -10,7 +10,7 @@
 #   node.sh release DIR PROCESS   start a process that was held or is no longer restarted
 #   node.sh status DIR            show the processes
 #
-# Environment of `run`:
+# A cluster begins with `outrigger new-cluster DIR`, before the first `run`. Environment of `run`:
 #
 #   NODE           number of the node; its name is node$NODE           [without NODE: the host name]
 #   NODE_NAME      another name
@@ -20,8 +20,7 @@
 #   SEEDS          HOST:PORT of all other nodes, comma or space separated; PORT: their PORT_BASE
 #   OUTRIGGER_KEY_FILE  the cluster key, which all nodes share         [DIR/cluster.key]
 #   OUTRIGGER_JOIN_TOKEN  how a new node gets the key: a token from `outrigger token join`
-#   INTRODUCER     1: create a cluster if none exists, and accept joins on the introducer port
-#   BOOTSTRAP      now: create the cluster at once; only safe if all data directories are new
+#   INTRODUCER     1: accept joins on the introducer port
 #   BIN            directory of the programs           [target/release of the repository, or $PATH]
 #   STATE_MACHINE  program in place of state-machine: your own state machine in Rust (examples/rust)
 #   MEMBER_FLAGS, STATE_MACHINE_FLAGS, RAFT_FLAGS      additional flags, separated by spaces
@@ -35,10 +34,9 @@ usage() {
 }
 
 run() { # DIR [-- PROGRAM ARGUMENTS]
-  local seeds=${SEEDS:-} bootstrap=never
+  local seeds=${SEEDS:-}
   local -a flags=(--port-base "${PORT_BASE:-6000}")
-  [[ ${INTRODUCER:-} != 1 ]] || bootstrap=if-none
-  [[ ${BOOTSTRAP:-} != now ]] || bootstrap=now
+  [[ ${INTRODUCER:-} != 1 ]] || flags+=(--bootstrap if-none)
   [[ -z ${NODE_NAME:-${NODE:-}} ]] || flags+=(--name "${NODE_NAME:-node$NODE}")
   [[ -z ${BIND:-} ]] || flags+=(--bind "$BIND")
   [[ -z ${ADVERTISE:-} ]] || flags+=(--advertise "$ADVERTISE")
@@ -48,7 +46,7 @@ run() { # DIR [-- PROGRAM ARGUMENTS]
   [[ -z ${BIN:-} ]] || flags+=(--programs "$BIN")
   [[ -z ${STATE_MACHINE:-} ]] || flags+=(--executable "$STATE_MACHINE")
   [[ ${LOG:-} == stderr ]] || flags+=(--log-files)
-  exec "$outrigger" node "$1" "${flags[@]}" --bootstrap "$bootstrap" --stop-grace-s "${GRACE_S:-20}" \
+  exec "$outrigger" node "$1" "${flags[@]}" --stop-grace-s "${GRACE_S:-20}" \
     --member-flags="${MEMBER_FLAGS:-}" --raft-flags="${RAFT_FLAGS:-}" \
     --state-machine-flags="${STATE_MACHINE_FLAGS:-}" "${@:2}"
 }

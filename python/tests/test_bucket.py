@@ -94,7 +94,10 @@ def test_lost_machine_comes_back_and_grows_to_three(site: Site, s3: Server) -> N
     [old] = {it.split("/")[2] for it in s3.files(site.url.removeprefix("s3://"))}
     shutil.rmtree(site.folder / "node0")
     refusal = site.run(*site.command(0), code=2)
-    assert "begins no new cluster" in refusal
+    assert "begins no new cluster" in refusal and f"--load {site.url}/{old}" in refusal
+    site.run("new-cluster", "node0")
+    assert "begins no new cluster" in site.run(*site.command(0), code=2)
+    shutil.rmtree(site.folder / "node0")
     site.run("new-key", "--archive", "key")
     site.start(0, "--load", site.url)
     assert "Loading the state after entry" in site.log() and "may lack" not in site.log()

@@ -119,6 +119,7 @@ def by_node(site: Any, recording: Any) -> Iterator[None]:
             shutil.copy(site.root / "data/cluster.key", directory)
         port_base = site.port_base + old_data.PORTS_PER_NODE * (node - 1)
         words = ["node", directory, f"--port-base={port_base}", f"--name=node{node}", *flags]
+        words.append("--raft-flags=--client-auth=remote")
         stack.enter_context(site.in_background(*words, *recording.program))
 
     site.data = "data/node1"

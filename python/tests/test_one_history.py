@@ -88,7 +88,7 @@ def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Se
     site.kill(0)
     source = ("--load", f"{site.url}/{old}")
     assert "only these clusters" in site.run(
-        *site.command(1, *source, "--replaces", "0" * 32), code=2
+        *site.command(1, *source, "--replaces", "0" * 32, verb="new-cluster"), code=2
     )
     # The old hosts do not know the newest key.
     old_keys = (site.folder / "key").read_text()
@@ -120,7 +120,7 @@ def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Se
     s3.fault = lambda *_: None
     assert not (site.folder / "paid").exists()
     assert f"--replaces {old},{new}" in site.run(
-        *site.command(2, *source, "--replaces", old), code=2
+        *site.command(2, *source, "--replaces", old, verb="new-cluster"), code=2
     )
 
     note = site.ask("status", "--check").split("--overrule ")[1].split()[0]

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use raft_client::{Client, Options};
+use raft_client::{Client, Credentials, Options};
 use replica::state::{Context, InMemory, Outcome, State};
 use replica::{Config, Machine, Notice, Replica, ReplicaError, settings};
 use state_machine::kv::{Kv, MemoryEngine};
@@ -186,7 +186,9 @@ async fn commands_apply_once_while_replicas_restart() {
 
     let peers = settings.iter().map(|settings| settings.peers().unwrap().raft_address());
     let endpoints = peers.map(|address| address.parse().unwrap()).collect();
-    let client = Client::new(Options { timeout: TIMEOUT, ..Options::new(endpoints) });
+    let credentials =
+        settings[0].key_file.read().unwrap().map(|keys| Credentials::from_keys(&keys));
+    let client = Client::new(Options { credentials, timeout: TIMEOUT, ..Options::new(endpoints) });
     let (acknowledged, mut progress) = watch::channel(0);
     let (stop, stopping) = watch::channel(false);
     let increments = tokio::spawn(increment(client, acknowledged, stopping));

@@ -31,7 +31,7 @@ class Cluster:
             if self.run.outrigger(*dev, f"--nodes={len(self.nodes)}", *flags).returncode:
                 fail("the nodes do not start")
             return
-        first.start("--bootstrap", "now", *flags)
+        first.found(*flags)
         until("the first node is ready", first.is_ready)
         self.take_token(flags)
         for node in others:

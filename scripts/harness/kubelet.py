@@ -157,7 +157,8 @@ class Kubernetes:
             kubectl config set-context it --cluster=it --user=it
             kubectl config use-context it""")
         outrigger = os.path.abspath(self.run.given.outrigger)
-        self.start("store", f"{outrigger} node store --etcd --bootstrap now")
+        self.shell(f"{outrigger} new-cluster store")
+        self.start("store", f"{outrigger} node store --etcd --bootstrap now --raft-flags=--client-auth=remote")
         self.start("apiserver", f"""kube-apiserver --etcd-servers=http://127.0.0.1:2379
             --advertise-address={ADDRESS} --service-cluster-ip-range={SERVICES} --authorization-mode=RBAC
             --client-ca-file=ca.pem --tls-cert-file=admin.pem --tls-private-key-file=admin.key

@@ -58,12 +58,19 @@ class Node:
         self.disk.with_suffix(".new").write_text(offset)
         self.disk.with_suffix(".new").rename(self.disk.with_suffix(".clock"))
 
+    def found(self, *flags: str) -> None:
+        """Starts the first node of a new cluster."""
+        # An earlier release lacks this command, but begins a cluster because of the flag.
+        self.run.outrigger("new-cluster", str(self.data)).check_returncode()
+        self.start("--bootstrap", "now", *flags)
+
     def start(self, *flags: str) -> None:
         environment = os.environ | self.variables | {
             "LD_PRELOAD": "".join(FAKETIME[:1]),
             "FAKETIME_TIMESTAMP_FILE": str(self.disk.with_suffix(".clock")),
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
             "FAKETIME_CACHE_DURATION": "1",
+            "OUTRIGGER_CLIENT_AUTH": "remote",
             # So that the log soon needs new space.
             "OUTRIGGER_SEGMENT_MIB": "16",
             "OUTRIGGER_SNAPSHOT_FLOOR_MIB": "4",

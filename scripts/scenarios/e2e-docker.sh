@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the compose cluster as users run it, while clients write counters: up with four workers,
-# kill, pause, stop, replace, rolling restart, scale, down and up. Checks and prints each step.
+# kill, pause, stop, replace, rolling restart, scale, down and up, a lost volume. Checks and prints each step.
 #
 #   e2e-docker.sh             with the image of the Dockerfile
 #   e2e-docker.sh --quick     with the programs of this machine in the same image
@@ -358,6 +358,28 @@ down_and_up() {
   expect "written on the host" from_host GET after-kill
 }
 
+# Whether a container's log has this line.
+has_logged() { # CONTAINER TEXT
+  docker logs "$1" 2>&1 | grep --fixed-strings "$2" >/dev/null
+}
+
+lose_volume_of_introducer() {
+  local introducer
+  compose stop --timeout 30 >"$work/stop.log" 2>&1 || { tail -n 30 "$work/stop.log" >&2 && fail "stop"; }
+  docker rm "$(introducer)" >/dev/null
+  docker volume rm "${project}_introducer-data" >/dev/null || fail "cannot remove the introducer's volume"
+  compose up --detach --no-deps introducer >"$work/up.log" 2>&1 || { tail -n 30 "$work/up.log" >&2 && fail "up"; }
+  introducer=$(introducer)
+  await "the empty introducer runs" has_logged "$introducer" "the node is running"
+  # A node that creates a cluster does so within 3 s.
+  ! docker exec "$introducer" raft-client --timeout-ms 6000 PUT pizzatoppings second 2>/dev/null || fail "the empty introducer has taken a write"
+  ! has_logged "$introducer" "looking for an existing cluster" || fail "the empty introducer would create a cluster"
+  step "the introducer starts alone with an empty volume: it creates no cluster"
+  up 4 5
+  expect "written on the host" from_host GET pizzatoppings
+  step "the workers are back: the introducer has joined their cluster"
+}
+
 # Installs the Debian package in a container that has nothing else, and loses a leader there.
 install_package() {
   local image
@@ -387,6 +409,7 @@ up 4 5
 step "up with 4 workers: 5 voters"
 check_from_host pizzatoppings
 step "raft-client on the host writes and reads on the published port 6004"
+expect 'Success! Set "key" to: "value"' from "$(containers worker | head -n 1)" PUT key value
 check_http
 start_writers
 kill_leading_worker
@@ -403,5 +426,7 @@ step "all counters are exact: $(grep -c '^ok ' "$work/answers") writes acknowled
 down_and_up
 check_counters
 step "down and up: no acknowledged write is lost"
+lose_volume_of_introducer
+check_counters
 wait "$packaging" || exit 1
 echo "e2e-docker.sh: ok in $((SECONDS - began)) s"

@@ -92,6 +92,8 @@ class Mishaps:
 
     def forgotten_join(self, _: Node) -> None:
         self.stray.start()
+        until("exit code 2", lambda: self.stray.exit_code() == 2)
+        self.stray.found()
         until("the node has a cluster of its own", self.stray.is_ready)
         self.stray.stop()
         self.stray.start(*random.choice([self.cluster.token, self.cluster.join]))

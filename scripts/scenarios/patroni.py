@@ -90,6 +90,7 @@ def start_outrigger(machines: list[Machine], program: str) -> None:
     for machine in machines:
         flags = f"node store --etcd --name {machine.name} --bind {machine.address}"
         machine.commands["store"] = [program, *flags.split(), "--raft-flags=--client-auth none"]
+    subprocess.check_call([program, "new-cluster", first.disk / "store"])
     first.start()
     until("the first node is ready", first.store_works)
     command = f"--data {first.disk / 'store'} token join --ttl-s 999999".split()

@@ -96,15 +96,16 @@ class Site:
     def ask(self, *words: str, node: int = 0) -> str:
         return self.run(f"--data=node{node}", *words, code=None)
 
-    def command(self, node: int, *flags: str) -> list[str]:
+    def command(self, node: int, *flags: str, verb: str = "node") -> list[str]:
         return [
-            "node",
+            verb,
             f"node{node}",
             f"--port-base={self.base + 10 * node}",
             f"--name=node{node}",
             f"--archive={self.url}",
             "--archive-key-file=key",
             "--archive-credentials=credentials",
+            "--raft-flags=--client-auth=remote",
             *flags,
             "--",
             sys.executable,
@@ -112,7 +113,14 @@ class Site:
         ]
 
     def launch(self, node: int, *flags: str) -> subprocess.Popen[bytes]:
+        """An empty node begins a cluster, unless it joins one."""
+        is_empty = not (self.folder / f"node{node}/raft").exists()
         with (self.folder / f"log{node}").open("a") as log:
+            if is_empty and not any(it.startswith("--join") for it in flags):
+                founding = ["outrigger", *self.command(node, *flags, verb="new-cluster")]
+                subprocess.run(
+                    founding, cwd=self.folder, env=self.plain, stdout=log, stderr=log, check=True
+                )
             process = subprocess.Popen(
                 ["outrigger", *self.command(node, *flags)],
                 cwd=self.folder,
