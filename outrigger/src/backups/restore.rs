@@ -35,13 +35,15 @@ impl Restore<'_> {
     pub(crate) fn fetch(&self, directory: &Path) -> Result<PathBuf> {
         let replaced = Replaced::check(self.source, self.replaces)?;
         let fetched = source_of_load(self.source, (self.until, self.programs), directory)?;
-        raft::process::check_source(&fetched).map_err(usage)?;
 
-        // Last, so that a restore that fails stops no cluster.
-        if let Some(replaced) = replaced {
-            replaced.end(self.until.is_some())?;
+        // The note comes last, so that a restore that fails stops no cluster.
+        let end_old = || replaced.map_or(Ok(()), |replaced| replaced.end(self.until.is_some()));
+        let done = raft::process::check_source(&fetched).map_err(usage).and_then(|()| end_old());
+        if done.is_err() && fetched != self.source {
+            // Nobody will load this copy, which is not encrypted.
+            drop(fs::remove_file(&fetched).or_else(|_| fs::remove_dir_all(&fetched)));
         }
-        Ok(fetched)
+        done.map(|()| fetched)
     }
 }
 

@@ -63,7 +63,7 @@ fn commands_of_etcdctl_work_and_its_snapshot_is_loaded() {
 }
 
 #[test]
-fn client_needs_tls_and_a_token_with_the_right_role_as_its_password() {
+fn client_needs_a_token_with_the_right_role_as_its_password() {
     let cluster = Cluster::new();
     if !is_installed("etcdctl") {
         return;
@@ -77,7 +77,10 @@ fn client_needs_tls_and_a_token_with_the_right_role_as_its_password() {
     expect(
         &cluster,
         &format!("--endpoints=127.0.0.1:{port}"),
-        &[("e get a", "user name is empty")],
+        &[
+            ("e get a", "user name is empty"),
+            ("e --user any:$(outrigger --data data token write) put a 0", "OK"),
+        ],
     );
     let flags = format!(
         "--endpoints=https://127.0.0.1:{port} --insecure-skip-tls-verify --insecure-transport=false"

@@ -98,7 +98,7 @@ fn node_wants_a_token_from_its_own_machine_where_the_command_line_finds_the_key(
         assert_eq!(ask(&cluster, 1, line, &[], "").status, 401, "{line}");
     }
     let bearer = format!("Authorization: Bearer {}", cluster.succeed(1, &["token", "write"]));
-    assert_eq!(ask(&cluster, 1, "PUT /v1/kv/k", &[&bearer], "v").status, 200);
+    assert_eq!(ask(&cluster, 1, "PUT /v1/kv/k", &[&bearer], "v").status, 204);
 
     let endpoint = format!("--endpoints={}", cluster.address(1, RAFT));
     for name in ["raft-client", "outrigger"] {
