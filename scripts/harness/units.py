@@ -44,6 +44,7 @@ class Service:
 
 
 def go_forward_and_back(service: Service) -> None:
+    service.host.shell(f"outrigger new-cluster /var/lib/private/{Path(service.data).name}")
     service.host.shell(f"systemctl start {service.unit}")
     until(f"{service.unit} is healthy", lambda: "healthy" in service.command("health --wait 60s"))
     service.add_one()
@@ -84,6 +85,11 @@ def units(run: Run, network: Network) -> None:
         native = Service(
             host, "outrigger@native", "/var/lib/outrigger-native", "/opt/app/counts/__main__.py"
         )
+        # The directory of this one then belongs to its user, when root begins the cluster.
+        said = host.shell("systemctl start outrigger || journalctl --sync; journalctl -u outrigger")
+        if "outrigger new-cluster /var/lib/outrigger" not in said:
+            fail(f"an empty node does not say what to type:\n{said}")
+
         for service in (executable, native):
             go_forward_and_back(service)
             run.say(f"{service.unit} on {host.name} has gone forward and back")
