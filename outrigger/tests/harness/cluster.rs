@@ -105,7 +105,7 @@ impl Cluster {
             fs::copy(key_file().path(), key.path()).expect("the root is ours");
         }
         let join = format!("join = '{}'", self.address(1, GOSSIP));
-        let is_empty = !Path::new(&self.directory(node)).join("raft").exists();
+        let is_empty = !Path::new(&self.directory(node)).join("raft/identity").exists();
 
         let member = self.define(node).set(if node == 1 { "bootstrap = 'now'" } else { &join });
         if node == 1 && is_empty { member.new_cluster(&[]) } else { member }
