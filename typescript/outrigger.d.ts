@@ -233,7 +233,7 @@ export interface Transaction extends Reader {
   /** The name in the client's token or certificate. */
   readonly caller: string | null;
   /**
-   * Like `Math.random`, but it follows from the entry. Clients can predict it: not for secrets.
+   * Like `Math.random`, but nobody can predict it. In a `Sandbox`, each run of a test gets the same numbers.
    * @example
    * const luckySeat = 1 + Math.floor(tx.random() * 100);
    */

@@ -15,7 +15,7 @@ const { jsonSchemaOf, rejectPromise } = require('./validators.js');
  * @typedef {import('./handle.js').Handle} Handle
  * @typedef {{ id?: number, kind: string, name: string, args: object, index: number, time_ms: number,
  *   level?: number, caller?: string, work?: string, outcome?: { result?: string, error?: string },
- *   workflow?: any, without_edition?: boolean, proof?: Proof }} Run
+ *   workflow?: any, without_edition?: boolean, repeatable?: boolean, proof?: Proof }} Run
  * @typedef {{ messages?: { name: string, value: unknown }[] }} Proof
  */
 

@@ -1,6 +1,6 @@
 // What a command or a query can do, by requests to the node.
 
-const { createHash } = require('./builtins.js').crypto;
+const { createHash, randomUUID } = require('./builtins.js').crypto;
 const { keyOf } = require('./effects.js');
 const {
   ConstraintFailed,
@@ -13,6 +13,7 @@ const {
 } = require('./errors.js');
 const { Handle } = require('./handle.js');
 const { isPlainObject, parse, stringify, typeOf } = require('./json.js');
+const { isOldEntry } = require('./levels.js');
 const { checkOptions } = require('./options.js');
 const { places } = require('./parameters.js');
 const { isValidator, rejectPromise, validate } = require('./validators.js');
@@ -219,6 +220,7 @@ class Reader {
 class Transaction extends Reader {
   #ask;
   #program;
+  /** @type {string | undefined} */
   #seed;
   #draws = 0;
 
@@ -227,18 +229,21 @@ class Transaction extends Reader {
     super(ask, run.time_ms, program);
     this.#ask = ask;
     this.#program = program;
-    this.#seed = `${program.cluster}/${run.index}/${run.work ?? ''}`;
+    // Each client can compute this seed, so it is only for runs that another run must equal.
+    if (run.repeatable || isOldEntry(run))
+      this.#seed = `${program.cluster}/${run.index}/${run.work ?? ''}`;
     this.index = run.index;
     this.caller = run.caller ?? null;
   }
 
   // Old commands are replayed with this, so it must never change. It can be passed on as a function.
-  random = () =>
-    createHash('sha256')
+  random = () => {
+    this.#seed ??= randomUUID();
+    const hash = createHash('sha256')
       .update(`${this.#seed}/${this.#draws++}`)
-      .digest()
-      .readUIntBE(0, 6) /
-    2 ** 48;
+      .digest();
+    return hash.readUIntBE(0, 6) / 2 ** 48;
+  };
 
   /** @param {string} sql @param {unknown[]} values @returns {number} */
   execute(sql, ...values) {

@@ -302,7 +302,7 @@ class Reader:
 class Transaction(Reader):
     """One command. Any exception undoes its statements, timers and effects."""
 
-    def __init__(self, ask: Asks | Callable[[dict[str, Any]], Any], time_ms: int, index: int, seed: str,
+    def __init__(self, ask: Asks | Callable[[dict[str, Any]], Any], time_ms: int, index: int, seed: str | None,
                  plans: dict[Any, dict[str, Any]], caller: str | None = None,
                  values: Values = RULES) -> None:
         super().__init__(ask, time_ms, values)
@@ -312,13 +312,13 @@ class Transaction(Reader):
 
     @functools.cached_property
     def random(self) -> random.Random:
-        """Random numbers that follow from the entry. Clients can predict them: not for secrets.
+        """Random numbers that nobody can predict. In a `Sandbox`, each run of a test gets the same ones.
 
         ```python
         winner = tx.random.choice(tx.all(str, "SELECT guest FROM seats"))
         ```
         """
-        return random.Random(self._seed)
+        return random.SystemRandom() if self._seed is None else random.Random(self._seed)
 
     def execute(self, statement: str, *values: object) -> int:
         """Like `sql`, but returns how many rows the statement has inserted, changed or deleted.

@@ -397,7 +397,9 @@ class App:
         if kind == "query":
             db = Reader(ask, request.time_ms, values, note_time)
             return db._run(lambda: function(db, **args), it.write_result)
-        seed = f"{self._cluster}/{request.index}/{request.work}"
+        # Each client can compute this seed, so it is only for runs that another run must equal.
+        is_repeated = request.repeatable or levels.runs_on_each_copy(kind, request.level)
+        seed = f"{self._cluster}/{request.index}/{request.work}" if is_repeated else None
         tx = Transaction(ask, request.time_ms, request.index, seed, self._plans, request.caller,
                          values)
         if kind == "step":

@@ -44,6 +44,7 @@ class Request(msgspec.Struct):
     timeout_ms: int | None = None
     stop_file: str | None = None
     without_edition: bool = False  # It belongs to a workflow that has begun without the edition.
+    repeatable: bool = False  # It is a run of a `Sandbox` or of a dry run.
     workflow: Journal | None = None
     proof: Proof | None = None
     level: int = 0

@@ -294,6 +294,7 @@ impl<'a, M: RunMode> Step<'a, M> {
         Run {
             level: Semantics::of(level).names_level.then_some(level),
             origins: self.origins.clone(),
+            repeatable: self.tables.is_test || self.tables.storage.is_scratch,
             ..Run::new(kind, name, args, (self.index, self.time_ms))
         }
     }

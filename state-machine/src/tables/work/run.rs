@@ -103,6 +103,9 @@ pub(crate) struct Run<'a> {
     /// Whether it is a step of a workflow that has begun without an edition.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) without_edition: bool,
+    /// Whether the program must draw random numbers that follow from the entry, because a test or a dry run compares runs.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) repeatable: bool,
     /// Of the work that it plans. A command has none: that of its entry applies.
     #[serde(skip)]
     pub(crate) cause: Option<&'a str>,
@@ -135,6 +138,7 @@ impl<'a> Run<'a> {
             workflow: None,
             replay_check: None,
             without_edition: false,
+            repeatable: false,
             cause: None,
             origins: None,
             remarks: OnceCell::new(),
