@@ -6,6 +6,7 @@ use protocol::client::overview::size_text;
 use protocol::client::{CommittedEntry, EntryKind};
 use protocol::machine::agenda::Event;
 use protocol::tables::edits::Edit;
+use protocol::tables::without_arguments;
 
 use crate::command::{Command, Kind, ResultPart, Tagged};
 use crate::consensus::{Entry, LogId, Membership, NodeId, Payload};
@@ -14,6 +15,29 @@ use crate::session::{public_session_id, session_id};
 /// `is_store`: whether the cluster runs the key-value store.
 pub(crate) fn line(entry: &Entry, is_store: bool) -> Line {
     Line::new(committed_entry(entry), caller(entry), words(entry), is_store)
+}
+
+/// Like [`line`], for a client that may read neither the arguments nor the results of a program with tables.
+pub(crate) fn line_for_reader(entry: &Entry) -> Line {
+    Line::new(entry_for_reader(entry), caller(entry), words_for_reader(entry), false)
+}
+
+pub(crate) fn entry_for_reader(entry: &Entry) -> CommittedEntry {
+    let mut shown = committed_entry(entry);
+    if shown.is_command() {
+        shown.command = without_arguments(&String::from_utf8_lossy(&shown.command)).into();
+    }
+    shown
+}
+
+pub(crate) fn words_for_reader(entry: &Entry) -> Option<String> {
+    if let Payload::Command(payload) = &entry.payload
+        && let Some(Command { kind: Kind::Event, body, .. }) = Command::decode(payload)
+        && let Ok(Event { effect: Some(id), error: None, .. }) = serde_json::from_slice(&body)
+    {
+        return Some(format!("the effect {id} is done"));
+    }
+    words(entry)
 }
 
 pub(crate) fn caller(entry: &Entry) -> Option<String> {

@@ -199,7 +199,7 @@ struct GivenUp {
     name: String,
     time_ms: u64,
     error: String,
-    args: String,
+    args: Option<String>,
 }
 
 /// The oldest comes first.
@@ -228,7 +228,7 @@ fn table_of_given_up(all: &[GivenUp]) -> Option<String> {
         row([
             &utc(it.time_ms),
             &it.name,
-            &cell(&it.args, SHOWN_CHARS),
+            &cell(own_tables::or_hidden(it.args.as_ref()), SHOWN_CHARS),
             &cell(&it.error, usize::MAX),
         ])
     });

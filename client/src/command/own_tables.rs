@@ -81,6 +81,8 @@ pub(super) async fn select<T: DeserializeOwned>(
 
 /// Returns SQL for the first rows of `select` that fit into an answer. They are sorted by `place`, and `bytes` is the size of their long values.
 pub(super) fn page(select: &str, columns: &str, place: &str, bytes: &str) -> String {
+    // For a client below the role `admin`, arguments and results are NULL.
+    let bytes = format!("coalesce({bytes}, 1000)");
     format!(
         "SELECT {columns} FROM (SELECT *, sum({bytes}) OVER (ORDER BY {place}) - ({bytes}) AS bytes_before \
          FROM ({select} ORDER BY {place} LIMIT {PAGE_ROWS})) WHERE bytes_before < {PAGE_BYTES} ORDER BY {place}"
@@ -137,6 +139,11 @@ pub(super) async fn edit(client: &Client, edit: &Edit) -> Result<Value, CliError
             Err(failure(&format!("it is not known whether that has happened: {why}")))
         }
     }
+}
+
+/// For arguments that are NULL, because this client may not read them.
+pub(super) fn or_hidden(args: Option<&String>) -> &str {
+    args.map_or(tables::HIDDEN, String::as_str)
 }
 
 /// Users' text stays on its line.

@@ -94,7 +94,7 @@ impl List {
 struct Item {
     id: String,
     name: String,
-    args: String,
+    args: Option<String>,
     /// Whether it is a workflow that only `--continued` selects. Its arguments are those of an earlier version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_older: bool,
@@ -376,7 +376,13 @@ impl<'a> Selection<'a> {
     async fn show(&self, list: List) -> Result<Report, CliError> {
         let all = self.all(list).await?;
         let shown = all.iter().take(SHOWN_ROWS);
-        let cells = shown.map(|item| row([&item.id, &item.name, &cell(&item.args, SHOWN_CHARS)]));
+        let cells = shown.map(|item| {
+            row([
+                &item.id,
+                &item.name,
+                &cell(own_tables::or_hidden(item.args.as_ref()), SHOWN_CHARS),
+            ])
+        });
         let rows: Vec<_> = [row(["ID", "NAME", "ARGUMENTS"])].into_iter().chain(cells).collect();
 
         let sum = format!("Of version {}, these {} wait: {}", self.version, list.word(), all.len());
@@ -421,7 +427,12 @@ fn summary(work: &Work) -> Option<String> {
 
     let cells = groups.iter().map(|((list, is_older, name), (count, first))| {
         let kind = if *is_older { "older workflows" } else { list.word() };
-        row([kind, name, &count.to_string(), &cell(&first.args, SHOWN_CHARS)])
+        row([
+            kind,
+            name,
+            &count.to_string(),
+            &cell(own_tables::or_hidden(first.args.as_ref()), SHOWN_CHARS),
+        ])
     });
     let rows: Vec<_> =
         [row(["KIND", "NAME", "COUNT", "SUCH AS"])].into_iter().chain(cells).collect();

@@ -3,13 +3,14 @@
 use std::fmt::Write;
 
 use clap::{Args, Subcommand, ValueEnum};
+use protocol::tables::HIDDEN;
 use protocol::tables::edits::{self, Bulk, Edit};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::error::CliError;
 use super::output::{Report, row, table, utc};
-use super::own_tables::{cell, edit, failure, has_table, page, select};
+use super::own_tables::{cell, edit, failure, has_table, or_hidden, page, select};
 use super::selection::{Meant, Selection, workflows_of_version};
 use crate::Client;
 
@@ -164,7 +165,7 @@ struct Step {
     wait: u32,
     kind: String,
     name: String,
-    args: String,
+    args: Option<String>,
     began_ms: u64,
     ended_ms: Option<u64>,
     value: Option<String>,
@@ -362,7 +363,7 @@ async fn steps(client: &Client, id: &str) -> Result<Vec<Step>, CliError> {
 async fn unread_messages(
     client: &Client,
     id: &str,
-) -> Result<Vec<(String, u64, String)>, CliError> {
+) -> Result<Vec<(String, u64, Option<String>)>, CliError> {
     let rows = "SELECT * FROM outrigger_messages WHERE workflow = ? AND (entry, number) > (?, ?)";
     let sql = page(
         rows,
@@ -374,7 +375,7 @@ async fn unread_messages(
     let mut all = Vec::new();
     let mut last = [0; 2];
     loop {
-        let page: Vec<(u64, u64, String, u64, String)> =
+        let page: Vec<(u64, u64, String, u64, Option<String>)> =
             select(client, &sql, json!([id, last[0], last[1]])).await?;
         if page.is_empty() {
             return Ok(all);
@@ -388,7 +389,7 @@ async fn unread_messages(
 
 impl Step {
     fn cells(&self, has_company: bool) -> Vec<String> {
-        let args = if self.args == "{}" { "" } else { &self.args };
+        let args = self.args.as_deref().filter(|args| *args != "{}").unwrap_or_default();
         let what = cell(format!("{} {} {args}", self.kind, self.name).trim_end(), SHOWN_CHARS);
         let took = self.ended_ms.map(|ms| match ms.saturating_sub(self.began_ms) {
             ms @ ..10_000 => format!("{ms} ms"),
@@ -402,6 +403,7 @@ impl Step {
             self.timer.as_ref().zip(self.due_ms),
         ) {
             (Some(outcome), ..) => cell(outcome, SHOWN_CHARS),
+            (None, ..) if self.args.is_none() && self.ended_ms.is_some() => HIDDEN.to_owned(),
             (None, Some(link), _) if self.kind == "effect" => {
                 format!("waits for the effect {link}; see `outrigger effects`")
             }
@@ -441,7 +443,7 @@ async fn show(client: &Client, id: &str) -> Result<Report, CliError> {
         Listed { .. } => it.state.clone(),
     };
     let facts = [
-        ("workflow", Some(format!("{} {}", it.name, args.as_deref().unwrap_or_default()))),
+        ("workflow", Some(format!("{} {}", it.name, or_hidden(args.as_ref())))),
         ("state", Some(state)),
         ("paused", it.pause.as_ref().map(|pause| format!("until `outrigger resume {pause}`"))),
         ("parent", parent.clone()),
@@ -464,9 +466,9 @@ async fn show(client: &Client, id: &str) -> Result<Report, CliError> {
         row(["STEP", "WHAT", "BEGAN", "TOOK", "OUTCOME"]),
         steps.iter().map(|it| it.cells(it.wait != it.number)).collect(),
     );
-    let unread = messages
-        .iter()
-        .map(|(name, at_ms, value)| row([name, &utc(*at_ms), &cell(value, SHOWN_CHARS)]));
+    let unread = messages.iter().map(|(name, at_ms, value)| {
+        row([name, &utc(*at_ms), &cell(or_hidden(value.as_ref()), SHOWN_CHARS)])
+    });
     add(row(["UNREAD MESSAGE", "SENT", "VALUE"]), unread.collect());
     if text.contains('…') {
         text.push_str("\n\n--output json has the whole values");

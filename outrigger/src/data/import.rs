@@ -14,8 +14,8 @@ use crate::os::output::{eprint_line, succeed_with};
 use crate::os::sweeper;
 use crate::os::waiting::runtime;
 
-const TABLES_AND_TRIGGERS: &str = "SELECT it.sql FROM sqlite_schema it JOIN pragma_table_list list USING (name) WHERE it.type = 'table' \
-                      AND list.schema = 'main' AND list.type <> 'shadow' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB 'outrigger_*' \
+const TABLES_AND_TRIGGERS: &str = "SELECT it.sql FROM sqlite_schema it JOIN pragma_table_list list ON list.name = it.name WHERE it.type = 'table' \
+                      AND list.schema = 'main' AND list.type <> 'shadow' AND it.name NOT GLOB 'sqlite_*' AND it.name NOT GLOB 'outrigger_*' \
                       UNION ALL SELECT sql FROM sqlite_schema WHERE type = 'trigger'";
 
 /// Arguments of `outrigger import`.

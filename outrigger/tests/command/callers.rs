@@ -319,8 +319,8 @@ fn overview_has_answers_only_for_an_admin_and_says_what_it_hides() {
     };
     for (role, shown) in [
         ("admin", r#""tea"} → 1"#),
-        ("write", r#""tea"} → (only an admin may read"#),
-        ("read", r#""tea"} → (only an admin may read"#),
+        ("write", "add (only an admin may read this) → (only an admin may read"),
+        ("read", "add (only an admin may read this) → (only an admin may read"),
         ("monitor", "may not read the commands"),
     ] {
         wait_until(shown, || as_role(role, &["top"]).contains(shown));

@@ -119,14 +119,22 @@ pub struct Work {
     pub workflow: Option<String>,
 }
 
+/// Returns the word with which the command of a timer begins. All that follows is its arguments.
+pub fn function_of(command: &str) -> &str {
+    command.split(|it: char| it != '_' && !it.is_alphanumeric()).next().unwrap_or_default()
+}
+
 impl Work {
-    /// Names it for operators: `the timer 7-0 "expire 12"`.
+    /// Names it for operators: `the timer 7-0 "expire"`. Logs and warnings have this text, so it has no arguments.
     pub fn name(&self) -> String {
         if let Some(workflow) = &self.workflow {
             return format!("the workflow {workflow}");
         }
         match (&self.command, &self.effect) {
-            (Some(command), _) => format!("the timer {} \"{command}\"", self.id),
+            (Some(command), _) => match function_of(command) {
+                "" => format!("the timer {}", self.id),
+                function => format!("the timer {} \"{function}\"", self.id),
+            },
             (None, Some(name)) => format!("the outcome of the effect {} ({name})", self.id),
             (None, None) => format!("the work {}", self.id),
         }

@@ -47,6 +47,8 @@ pub const OPENAPI_QUERY: &str = "outrigger.openapi";
 pub const SIZE_QUERY: &str = "outrigger.size";
 /// The kind of refusal for a name that the program does not have.
 pub const UNKNOWN_NAME: &str = "UnknownName";
+/// Stands for arguments or a result, for a client below the role `admin`.
+pub const HIDDEN: &str = "(only an admin may read this)";
 /// Longest idempotency key, in bytes.
 pub const MAX_KEY_BYTES: usize = 255;
 const MAX_NAME_BYTES: usize = 100;
@@ -94,6 +96,27 @@ pub fn split_name(text: &str) -> (&str, &str) {
     let text = text.trim_start_matches('\u{feff}').trim_ascii();
     let end = text.find(|it: char| it == '{' || it.is_ascii_whitespace());
     text.split_at(end.unwrap_or(text.len()))
+}
+
+/// Returns a command or a timer as a client below the role `admin` sees it: with its name, and without its arguments.
+pub fn without_arguments(text: &str) -> String {
+    match split_name(text) {
+        (name, _) if is_name(name) => format!("{name} {HIDDEN}"),
+        _ => HIDDEN.to_owned(),
+    }
+}
+
+/// Returns this [`SQL_QUERY`] with the mark by which the node's own tables hide their arguments and results.
+/// `None` for any other query, and for one that the tables refuse anyway.
+pub fn sql_of_reader(query: &[u8]) -> Option<Bytes> {
+    let text = str::from_utf8(query).ok()?;
+    (split_name(text).0 == SQL_QUERY).then_some(())?;
+    let Invocation { args, .. } = Invocation::parse(query).ok()?;
+
+    // The mark comes first. If the client has sent a member of that name, too, the tables refuse the duplicate.
+    let members = args.get().strip_prefix('{')?;
+    let comma = if members.trim_ascii_start().starts_with('}') { "" } else { "," };
+    Some(format!(r#"{SQL_QUERY} {{"of_reader":true{comma}{members}"#).into())
 }
 
 /// Returns arguments as one line, if every reader of JSON can take them.

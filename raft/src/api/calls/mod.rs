@@ -139,7 +139,7 @@ impl ClientServer {
     ) -> Result<Answer, QueryError> {
         let mut started = Instant::now();
         let due = self.due_from(started, deadline);
-        let held = self.backlog.hold(request.query);
+        let held = self.backlog.hold(self.marked(&request.query));
         if request.after_index > 0 && held.is_some() {
             Box::pin(self.wait_for_change(due, request.after_index)).await;
             started = Instant::now();

@@ -15,7 +15,7 @@ use super::ClientServer;
 use crate::consensus::{Entry, Index};
 use crate::deadline;
 use crate::pipeline::digest_entries::EntriesEvent;
-use crate::shown::{self, committed_entry};
+use crate::shown;
 
 impl ClientServer {
     /// Waits until an entry after `index` is committed. Returns early enough for a read before
@@ -83,7 +83,9 @@ impl ClientServer {
     ) -> Result<WatchResponse, WatchError> {
         let (entries, next) = self.entries_until(due, from).await?;
         self.check_reached(from, entries.len())?;
-        Ok(WatchResponse { entries: entries.iter().map(committed_entry).collect(), next })
+        let show =
+            if self.hides_arguments() { shown::entry_for_reader } else { shown::committed_entry };
+        Ok(WatchResponse { entries: entries.iter().map(show).collect(), next })
     }
 
     pub(crate) fn check_reached(&self, from: u64, found: usize) -> Result<(), WatchError> {
@@ -104,6 +106,9 @@ impl ClientServer {
         from: u64,
     ) -> Result<(Vec<Line>, u64), WatchError> {
         let (entries, next) = self.entries_until(due, from).await?;
+        if self.hides_arguments() {
+            return Ok((entries.iter().map(shown::line_for_reader).collect(), next));
+        }
         let is_store = *self.shared.commits.borrow().cluster_machine == *KV_TYPE;
         Ok((entries.iter().map(|entry| shown::line(entry, is_store)).collect(), next))
     }
@@ -121,6 +126,10 @@ impl ClientServer {
         let entries = self.committed_from(due, from).await?;
         // It may have been revoked while it waited.
         self.check_client()?;
+        // A watcher of a program without tables would take the shortened commands for the real ones.
+        if self.is_below_admin() && self.may_get_tables() {
+            return Err(unavailable("the state machine of this node has not started yet"));
+        }
         let next = entries.last().map_or(from, |entry| entry.id.index.next().0);
         Ok((entries, next))
     }

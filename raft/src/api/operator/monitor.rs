@@ -12,7 +12,7 @@ use protocol::token::Role;
 use tarpc::context::Context;
 
 use super::OperatorServer;
-use super::overview::shown;
+use super::overview::{hide_arguments, shown};
 use super::readiness::hide_from;
 use crate::api::calls::answer_deadline;
 
@@ -80,7 +80,11 @@ impl MonitorService for OperatorServer {
         if needed == Role::Admin {
             self.note_operation(format!("effects: {request:?}")).await;
         }
-        Ok(self.operate_effects(answer_deadline(context), request).await?)
+        let mut answer = self.operate_effects(answer_deadline(context), request).await?;
+        if self.server.hides_arguments() {
+            hide_arguments(&mut answer);
+        }
+        Ok(answer)
     }
 
     async fn report(self, _: Context, topic: Topic) -> Bytes {

@@ -9,14 +9,14 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use protocol::client::NodeStatus;
 use protocol::client::decisions::What;
-use protocol::client::effects::EffectsRequest;
+use protocol::client::effects::{EffectsAnswer, EffectsRequest};
 use protocol::client::health::{Topic, connect_monitor};
 use protocol::client::overview::{LogLine, Machine, NodeRow, Overview, Verdict};
 use protocol::compat::MachineState;
 use protocol::internal::ShownOverview;
 use protocol::machine::KV_TYPE;
 use protocol::settings::recent_lines;
-use protocol::token::Role;
+use protocol::tables::{HIDDEN, without_arguments};
 use protocol::wall_clock_ms;
 use protocol::wire::Endpoint;
 use tokio::time::timeout;
@@ -154,18 +154,25 @@ impl OperatorServer {
 /// Takes out what this client may not see.
 pub(super) fn shown(server: &ClientServer, mut all: Overview) -> ShownOverview {
     let hides_data = server.check_unlimited("").is_err();
-    // The author of a program opens the page without a token.
-    let is_below_admin =
-        server.identity.as_ref().is_some_and(|it| it.role.require(Role::Admin).is_err());
     if hides_data {
         all = without_data(all);
-    } else if all.machine.kind != KV_TYPE && is_below_admin {
+    } else if all.machine.kind != KV_TYPE && server.is_below_admin() {
         // A program can answer with a secret that it stores nowhere. Without an entry, the answer is the node's.
         for row in all.commands.iter_mut().filter(|it| it.index.is_some()) {
             "(only an admin may read the answer)".clone_into(&mut row.answer);
         }
     }
+    if server.hides_arguments() {
+        all.commands.iter_mut().for_each(|row| row.command = without_arguments(&row.command));
+        all.machine.effects.iter_mut().for_each(hide_arguments);
+    }
     ShownOverview { all, hides_data }
+}
+
+pub(super) fn hide_arguments(answer: &mut EffectsAnswer) {
+    for effect in &mut answer.effects {
+        HIDDEN.clone_into(&mut effect.summary.data);
+    }
 }
 
 /// For a client that may not see all data.

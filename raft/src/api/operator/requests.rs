@@ -206,7 +206,9 @@ impl OperatorServer {
         let all = |of: fn(&Entry) -> Option<String>| {
             entries.0.iter().filter_map(|it| Some((it.id.index.0, of(it)?))).collect()
         };
-        (described.entries, described.callers) = (all(shown::words), all(shown::caller));
+        let words =
+            if self.server.hides_arguments() { shown::words_for_reader } else { shown::words };
+        (described.entries, described.callers) = (all(words), all(shown::caller));
         described.next = entries.1;
         Ok(described)
     }

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use protocol::client::operator::Timers;
 use protocol::machine::Capabilities;
 use protocol::machine::agenda::Event;
-use protocol::machine::timers::{MAX_EVENTS, Selection};
+use protocol::machine::timers::{Listing, MAX_EVENTS, Selection};
+use protocol::tables::without_arguments;
 use protocol::wire::MAX_DEADLINE;
 use tokio::time::sleep;
 
@@ -53,6 +54,16 @@ fn check(can: Capabilities) -> Result<(), Declined> {
     }
     can.has_agenda.then_some(()).ok_or(Declined::NoTimers)?;
     can.keeps_failed_work.then_some(()).ok_or(Declined::Released)
+}
+
+fn hide_arguments(Listing { waiting, failed, refused, unlogged, .. }: &mut Listing) {
+    let of_work =
+        [failed, refused, unlogged].into_iter().flatten().filter_map(|it| it.command.as_mut());
+    let all = waiting.iter_mut().map(|it| &mut it.command).chain(of_work);
+    // Arguments are an object. A schedule and the timer of a workflow have words in their place.
+    for command in all.filter(|command| command.contains('{')) {
+        *command = without_arguments(command);
+    }
 }
 
 impl OperatorServer {
@@ -104,7 +115,10 @@ impl OperatorServer {
                 check(machine.can)?;
                 let listing = machine.timers(selection.clone(), left).await.transpose();
                 let listing = listing.map_err(Declined::Unlisted)?;
-                if let Some(listing) = listing.filter(|it| it.applied_index >= wanted.0) {
+                if let Some(mut listing) = listing.filter(|it| it.applied_index >= wanted.0) {
+                    if self.server.hides_arguments() {
+                        hide_arguments(&mut listing);
+                    }
                     return Ok(Timers::new(listing));
                 }
             }

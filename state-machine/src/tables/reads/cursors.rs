@@ -49,6 +49,7 @@ struct Cursor {
 
 struct Writer {
     database: Arc<Database>,
+    mode: Mode,
     page_requests: Receiver<SyncSender<Bytes>>,
     began: Instant,
     text: Vec<u8>,
@@ -57,14 +58,17 @@ struct Writer {
 /// Returns a page of the rows of this script. Page 0 begins the read, and `None` ends it early.
 pub(super) fn page(
     database: &Arc<Database>,
+    mode: Mode,
     id: &str,
     number: Option<u64>,
     script: String,
     time_ms: u64,
 ) -> End {
+    // A reader must not go on with the read of an admin.
+    let id = &[mode.comment(), id].concat();
     let (ended, mut all) =
         (|| End::Refused(Refusal::new("SqlError", ENDED)), locked(&database.cursors.0));
-    let known = all.iter().position(|it| it.0 == id).and_then(|at| all.remove(at));
+    let known = all.iter().position(|it| it.0 == *id).and_then(|at| all.remove(at));
     let cursor = match (known, number) {
         (_, None) => return End::Value(Bytes::from_static(&[LAST_PAGE])),
         (Some((_, cursor)), _) => cursor,
@@ -72,6 +76,7 @@ pub(super) fn page(
             let (page_requests, heard) = sync_channel(1);
             let writer = Writer {
                 database: Arc::clone(database),
+                mode,
                 page_requests: heard,
                 began: Instant::now(),
                 text: Vec::new(),
@@ -88,7 +93,7 @@ pub(super) fn page(
     if all.len() == MAX_CURSORS {
         all.pop_front();
     }
-    all.push_back((id.to_owned(), Arc::clone(&cursor)));
+    all.push_back((id.clone(), Arc::clone(&cursor)));
     drop(all);
     let mut cursor = locked(&cursor);
     if number == Some(cursor.count) {
@@ -101,7 +106,7 @@ pub(super) fn page(
     }
     if cursor.count == 1 && cursor.last[0] == LAST_PAGE {
         // A repetition can simply read again.
-        locked(&database.cursors.0).retain(|it| it.0 != id);
+        locked(&database.cursors.0).retain(|it| it.0 != *id);
     }
     if number == cursor.count.checked_sub(1) { End::Value(cursor.last.clone()) } else { ended() }
 }
@@ -145,10 +150,10 @@ impl Writer {
     fn write_rows(&mut self, sql: &Sql, text: &str) -> Result<(), Failure> {
         let set_time = || sql.guard().deadline = Some(Instant::now() + QUERY_LIMIT);
         set_time();
-        denial_of_joins(Mode::Operator, text).map_or(Ok(()), |why| Err(rejected(why)))?;
-        let rewritten = sql.with_amounts(Mode::Operator, text, false, Vec::new)?;
+        denial_of_joins(self.mode, text).map_or(Ok(()), |why| Err(rejected(why)))?;
+        let rewritten = sql.with_amounts(self.mode, text, false, Vec::new)?;
         let text = Rewritten::text(rewritten.as_deref(), text);
-        let mut statement = sql.guarded(Mode::Operator, |_| sql.db.prepare(text))?;
+        let mut statement = sql.guarded(self.mode, |_| sql.db.prepare(text))?;
         if !statement.readonly() && statement.is_explain() == 0 {
             return Err(rejected("this statement writes. An admin can allow that with --write"));
         } else if statement.parameter_count() > 0 {
@@ -161,7 +166,7 @@ impl Writer {
         let mut rows = statement.raw_query();
         loop {
             set_time();
-            let has_more = sql.guarded(Mode::Operator, |_| {
+            let has_more = sql.guarded(self.mode, |_| {
                 sql.guard().begin(false);
                 while self.text.len() <= PAGE_BYTES {
                     let (Some(row), before) = (rows.next()?, self.text.len()) else {

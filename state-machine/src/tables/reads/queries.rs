@@ -47,6 +47,9 @@ struct Statement<'a> {
     /// A name of the client's choice. With it, the answer is a [page](cursors::page).
     cursor: Option<String>,
     page: Option<u64>,
+    /// `raft` [adds it](protocol::tables::sql_of_reader) for a client below the role `admin`.
+    #[serde(default)]
+    of_reader: bool,
 }
 
 /// Returns the answer to a query that has raised an exception, or has taken too long.
@@ -226,18 +229,20 @@ fn statement(
     limit: Duration,
 ) -> rusqlite::Result<Ran> {
     let refused = |kind, detail| Ok(Ran::Ended(End::Refused(Refusal::new(kind, detail))));
-    let Statement { sql: text, values, cursor, page } = match serde_json::from_str(args.get()) {
-        Ok(statement) => statement,
-        Err(error) => return refused("InvalidArguments", error.to_string()),
-    };
+    let Statement { sql: text, values, cursor, page, of_reader } =
+        match serde_json::from_str(args.get()) {
+            Ok(statement) => statement,
+            Err(error) => return refused("InvalidArguments", error.to_string()),
+        };
+    let mode = if of_reader { Mode::Reader } else { Mode::Operator };
     if let Some(id) = cursor {
-        return Ok(Ran::Ended(cursors::page(database, &id, page, text, time_ms)));
+        return Ok(Ran::Ended(cursors::page(database, mode, &id, page, text, time_ms)));
     }
     {
         let mut guard = sql.guard();
         (guard.deadline, guard.time_ms) = (Some(Instant::now() + limit), time_ms);
     }
-    match sql.statement(Mode::Operator, &text, &values, &mut Xxh3::new()) {
+    match sql.statement(mode, &text, &values, &mut Xxh3::new()) {
         Ok(members) if members.len() + 2 > MAX_RESULT_BYTES => refused(
             "SqlError",
             format!("the rows have more than {} MiB; add a LIMIT", MAX_RESULT_BYTES >> 20),

@@ -295,7 +295,7 @@ impl Sql {
         if let Some(why) = rewritten.findings.faults.first() {
             return Err(rejected(why));
         }
-        if rewritten.findings.has_floats && mode != Mode::Operator {
+        if rewritten.findings.has_floats && !mode.is_of_person() {
             advice::warn_once(&format!("in a statement of the program, {FLOATS}"));
         }
         Ok(Some(rewritten))

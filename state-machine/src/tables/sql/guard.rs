@@ -24,6 +24,9 @@ pub(super) const RESERVED: &str = "outrigger_";
 /// The functions that tell about the earlier statements of a run.
 pub(super) const COUNTERS: [&str; 2] = ["last_insert_rowid", "changes"];
 
+/// In the node's tables, these have the arguments and the results of functions, and the messages of workflows.
+const SECRET_COLUMNS: [&str; 5] = ["args", "outcome", "refusal_data", "result", "value"];
+
 /// Whose statement runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Mode {
@@ -36,12 +39,25 @@ pub(crate) enum Mode {
     Migration,
     /// A statement of the leader's node, from the log. It may change only rows of the node's tables.
     Bookkeeping,
+    /// Like an operator, but below the role `admin`: the [`SECRET_COLUMNS`] of the node's tables are NULL.
+    Reader,
 }
 
 impl Mode {
+    /// Whether a person has sent the statement, and no program.
+    pub(crate) fn is_of_person(self) -> bool {
+        matches!(self, Self::Operator | Self::Reader)
+    }
+
+    /// Whether this action reads NULL in place of a column. A refusal would also end each list of workflows or effects.
+    pub(super) fn hides(self, action: &AuthAction<'_>) -> bool {
+        let AuthAction::Read { table_name, column_name } = action else { return false };
+        self == Self::Reader && is_reserved(table_name) && SECRET_COLUMNS.contains(column_name)
+    }
+
     /// Tells its statements from those of other modes.
     pub(crate) fn comment(self) -> &'static str {
-        ["/*0*/", "/*1*/", "/*2*/", "/*3*/", "/*4*/", "/*5*/"][self as usize]
+        ["/*0*/", "/*1*/", "/*2*/", "/*3*/", "/*4*/", "/*5*/", "/*6*/"][self as usize]
     }
 }
 
@@ -180,10 +196,15 @@ pub(crate) fn is_reserved(name: &str) -> bool {
 
 /// SQLite does not tell the guard about the columns that `USING` and `NATURAL` compare, so the words of a statement decide.
 pub(crate) fn denial_of_joins(mode: Mode, text: &str) -> Option<&'static str> {
-    let hides_columns = mode == Mode::Operator
-        && code(text).any(|it| it.is(&["USING", "NATURAL"]))
-        && code(text).any(|it| it.unquoted().trim().eq_ignore_ascii_case(KEYS));
-    hides_columns.then_some(JOINED_ANSWERS)
+    if !mode.is_of_person() || !code(text).any(|it| it.is(&["USING", "NATURAL"])) {
+        return None;
+    }
+    if code(text).any(|it| it.unquoted().trim().eq_ignore_ascii_case(KEYS)) {
+        return Some(JOINED_ANSWERS);
+    }
+    let may_compare_secrets =
+        mode == Mode::Reader && code(text).any(|it| is_reserved(it.unquoted().trim()));
+    may_compare_secrets.then_some(JOINED_ARGUMENTS)
 }
 
 const KEYS: &str = "outrigger_keys";
@@ -197,6 +218,7 @@ pub(super) const OWN: &str = "names that begin with outrigger_ belong to the nod
 const OF_PROGRAM: &str = "a statement of the node must not use the tables of the program";
 const ANSWERS: &str = "the answers in outrigger_keys can be secret. An admin reads them with `outrigger log --results`";
 const JOINED_ANSWERS: &str = "the answers in outrigger_keys can be secret, so join that table with ON, and not with USING or NATURAL";
+const JOINED_ARGUMENTS: &str = "only an admin may read the arguments in the node's tables, so join those tables with ON, and not with USING or NATURAL";
 const READ_ONLY: &str = "a query cannot write; use a command";
 const OF_CONNECTION: &str =
     "changes(), total_changes() and last_insert_rowid() are not allowed; use RETURNING";
@@ -274,7 +296,7 @@ fn of_read(mode: Mode, table: &str, column: &str) -> Option<&'static str> {
         ["dbstat", "sqlite_dbpage", "sqlite_stmt"].iter().any(|it| table.eq_ignore_ascii_case(it));
     let is_page = mode == Mode::Command && begins(table, "sqlite_") && column == "rootpage";
     match mode {
-        Mode::Operator => (table == KEYS && column == "result").then_some(ANSWERS),
+        Mode::Operator | Mode::Reader => (table == KEYS && column == "result").then_some(ANSWERS),
         _ if is_of_file || is_page => Some(OF_COPY),
         Mode::Bookkeeping => (!begins(table, RESERVED)).then_some(OF_PROGRAM),
         Mode::Node | Mode::Command | Mode::Query | Mode::Migration => {
@@ -290,7 +312,9 @@ fn of_write(mode: Mode, table: &str) -> Option<&'static str> {
         Mode::Bookkeeping => (!begins(table, RESERVED)).then_some(OF_PROGRAM),
         _ if begins(table, RESERVED) => Some(OWN),
         Mode::Query => Some(READ_ONLY),
-        Mode::Operator => Some("this statement writes. An admin can allow that with --write"),
+        Mode::Operator | Mode::Reader => {
+            Some("this statement writes. An admin can allow that with --write")
+        }
         Mode::Command => begins(table, "sqlite_").then_some(SCHEMA),
         Mode::Node | Mode::Migration => None,
     }

@@ -239,7 +239,11 @@ impl Sql {
             guard.note(&it.action, it.accessor);
             let denial = guard.denial_of(&it.action);
             guard.denial = guard.denial.or(denial);
-            if denial.is_some() { Authorization::Deny } else { Authorization::Allow }
+            match denial {
+                Some(_) => Authorization::Deny,
+                None if guard.mode.hides(&it.action) => Authorization::Ignore,
+                None => Authorization::Allow,
+            }
         }))?;
         db.progress_handler(
             INSTRUCTIONS,
@@ -284,7 +288,7 @@ impl Sql {
     /// No log has the statements that only read, so they never need old rules.
     fn semantics_in(&self, mode: Mode) -> Semantics {
         match mode {
-            Mode::Query | Mode::Operator => Semantics::PRESENT,
+            Mode::Query | Mode::Operator | Mode::Reader => Semantics::PRESENT,
             Mode::Node | Mode::Command | Mode::Migration | Mode::Bookkeeping => self.semantics(),
         }
     }
@@ -479,7 +483,7 @@ impl Sql {
         } else if let Some(why) = denial_of_joins(mode, text) {
             return Err(rejected(why));
         } else if is_ordinary
-            && mode != Mode::Operator
+            && !mode.is_of_person()
             && values.is_empty()
             && self.savepoint(text)?
         {

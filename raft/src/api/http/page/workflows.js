@@ -41,6 +41,8 @@ const STEPS = `SELECT number, wait, is_first, kind, name AS step_name, began_ms,
     ${cut("args")} AS args, ${cut("value")} AS value, ${cut("refusal || ': ' || detail")} AS refusal,
     (SELECT (SELECT compensates FROM outrigger_steps WHERE workflow = s.workflow AND number = s.number) FROM (SELECT NULL AS compensates)) AS compensates
   FROM outrigger_steps s WHERE workflow = ? AND number > ? ORDER BY number LIMIT ${PAGE_STEPS}`;
+// For a token below the role admin, arguments, results and messages are null.
+const HIDDEN = "(only an admin may read this)";
 const MESSAGES = "SELECT name, time_ms, substr(value, 1, 200) AS value FROM outrigger_messages WHERE workflow = ? ORDER BY entry, number";
 
 const inShell = (word) => (/^\w[\w/.:@-]*$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
@@ -147,7 +149,7 @@ export function startWorkflows({ $, make, set, svg, select, paced, show, table, 
     const outcome = (step) => (step.ended_ms ? step.refusal ?? (step.value === "null" ? null : step.value) : waitText(step));
     const axis = make("span", "axis", make("span", "", time(first)), make("span", "", `${it.ended_ms ? "end" : "now"}, after ${duration(last - first)}`));
     const more = (step) => [terms([
-      ["Arguments", step.args !== "{}" && make("pre", "", step.args)],
+      ["Arguments", step.args !== "{}" && make("pre", "", step.args ?? HIDDEN)],
       ["Result", step.value && make("pre", "", step.value)],
       ["Refusal", step.refusal && make("pre", "", step.refusal)],
       ["State", !step.ended_ms && waitText(step)],
@@ -203,7 +205,7 @@ export function startWorkflows({ $, make, set, svg, select, paced, show, table, 
       make("h2", "title", make("code", "", it.id), badge(it, steps), it.is_cancelled && !it.ended_ms ? make("span", "badge attention", "told to cancel") : null,
         it.cancelled_too_late ? make("span", "badge attention", "a cancellation came too late") : null),
       terms([
-        ["Workflow", make("code", "", `${it.name} ${it.args}`)],
+        ["Workflow", make("code", "", `${it.name} ${it.args ?? HIDDEN}`)],
         ["Parent", it.parent && link(it.parent)],
         ["Started", `${time(it.started_ms)}${it.ended_ms ? `, and ended at ${time(it.ended_ms)}` : ""}`],
         ["Result", it.result && make("code", "", it.result)],
@@ -212,7 +214,7 @@ export function startWorkflows({ $, make, set, svg, select, paced, show, table, 
       ...advice(it, steps),
       make("div", "steps", ...timeline(it, steps)),
       messages.length > 0 && make("h2", "", "Messages that no step has received"),
-      ...table(messages, [["Sent", "quiet", (one) => time(one.time_ms)], ["Type", "", (one) => one.name], ["Value", "text", (one) => one.value]], { few: "messages" }),
+      ...table(messages, [["Sent", "quiet", (one) => time(one.time_ms)], ["Type", "", (one) => one.name], ["Value", "text", (one) => one.value ?? HIDDEN]], { few: "messages" }),
     ]));
   }
 

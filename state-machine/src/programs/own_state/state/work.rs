@@ -6,7 +6,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use protocol::machine::failure::one_line;
-use protocol::machine::timers::Work;
+use protocol::machine::timers::{Work, function_of};
 use serde::{Deserialize, Serialize};
 
 use super::agenda::TIMERS_PER_ENTRY;
@@ -187,7 +187,9 @@ impl<S: State> InMemory<S> {
 
 fn dropped(task: &Task, error: &str) -> String {
     let name = match task {
-        Task::Timer(.., command) => format!("the timer {:?}", String::from_utf8_lossy(command)),
+        Task::Timer(.., command) => {
+            format!("the timer {:?}", function_of(&String::from_utf8_lossy(command)))
+        }
         Task::Outcome(effect, _) => format!("the outcome of the effect {}", effect.id),
     };
     one_line(&format!("{name} failed and was dropped; its changes stay: {error}"))

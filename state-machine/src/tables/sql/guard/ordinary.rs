@@ -107,7 +107,7 @@ impl Guard {
             | AuthAction::Delete { table_name: name } => {
                 let resets = self.mode == Mode::Command && name == "sqlite_sequence";
                 // An ordinary table can have such a name, too.
-                let is_of_reader = matches!(self.mode, Mode::Query | Mode::Operator)
+                let is_of_reader = matches!(self.mode, Mode::Query | Mode::Operator | Mode::Reader)
                     && matches!(self.phase, Phase::Preparing(_));
                 let is_of_search = !is_of_reader && self.part_of_search(name).is_some();
                 (resets || name == "sqlite_temp_master" || is_of_search)
