@@ -64,6 +64,12 @@ impl Key {
 }
 
 impl Keys {
+    /// Whether a line of this file is a key.
+    pub fn are_in(content: &[u8]) -> bool {
+        let text = String::from_utf8_lossy(content);
+        text.trim_start_matches('\u{feff}').lines().any(|line| Key::parse(line.trim()).is_some())
+    }
+
     /// Returns the line of a new key.
     ///
     /// # Errors

@@ -311,6 +311,10 @@ def main() -> None:
     if args.level >= BUCKETS:
         write_json(args.dir / "bucket.json", record_bucket(node("archived"), args.dir.resolve()))
 
+    # `outrigger` keeps backups and keys out of git, but these are made to be committed.
+    for rules in args.dir.rglob(".gitignore"):
+        rules.unlink()
+
 
 if __name__ == "__main__":
     main()

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -14,12 +13,14 @@ use std::time::Instant;
 use anyhow::{Result, anyhow, bail};
 use bucket::{Address, Bucket, Download, KEY_VARIABLE, Secrets, is_sealed, unseal};
 use protocol::client::overview::size_text;
-use protocol::large_file::{self, Paced};
+use protocol::large_file::Paced;
 use protocol::settings::environment;
 use raft::archive::{Archive, ArchiveError, Catalogue, Shelf};
+use tempfile::NamedTempFile;
 
 use crate::os::error::usage;
 use crate::os::output::eprint_line;
+use crate::os::sweeper;
 use crate::supervisor::create_directory;
 
 pub(crate) const CREDENTIALS_VARIABLE: &str = "OUTRIGGER_ARCHIVE_CREDENTIALS";
@@ -143,11 +144,13 @@ pub(crate) fn backup_file(place: &Path, copy: &Path) -> Result<PathBuf> {
 
     let fetch = || {
         let content = content?;
-        copy.parent().map_or(Ok(()), create_directory)?;
-        let file =
-            File::options().write(true).create(true).truncate(true).mode(0o600).open(copy)?;
+        let directory = copy.parent().unwrap_or(".".as_ref());
+        create_directory(directory)?;
         // A part is of no use, and is no longer encrypted.
-        Paced::copy(Counted(content), &file).inspect_err(|_| drop(large_file::remove(copy)))
+        let part = NamedTempFile::new_in(directory)?;
+        sweeper::remove_at_exit(part.path());
+        Paced::copy(Counted(content), part.as_file())?;
+        part.persist(copy).map_err(io::Error::from)
     };
     fetch().map_err(|error| anyhow!("cannot fetch {}: {error}", place.display()))?;
     Ok(copy.to_owned())

@@ -14,7 +14,7 @@ use super::scratch::source_of_load;
 use super::succession::{self, Replaced};
 use crate::os::error::usage;
 use crate::os::output::succeed_with;
-use crate::os::sweeper;
+use crate::os::{git, sweeper};
 use crate::supervisor::Programs;
 
 /// What an operator wants to restore.
@@ -81,5 +81,6 @@ pub(crate) fn unpack(Unpack { archive, directory, until, replaces }: &Unpack) ->
     fs::set_permissions(&unpacked, work.path().metadata()?.permissions()).map_err(failed)?;
     fs::rename(unpacked, &directory).map_err(failed)?;
     File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)?;
+    git::keep_out(&directory);
     succeed_with(&format!("Unpacked it into {}.", directory.display()))
 }

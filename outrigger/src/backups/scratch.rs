@@ -32,7 +32,7 @@ use crate::os::waiting::runtime;
 use crate::os::{logs, sweeper};
 use crate::supervisor::children::signal_group;
 use crate::supervisor::cluster_readiness::CatchUp;
-use crate::supervisor::{Bootstrap, FETCHED, NodeSettings, Programs};
+use crate::supervisor::{Bootstrap, FETCHED, NodeSettings, Programs, create_directory};
 
 /// In the directory of the node or the cluster that loads it. `raft` removes it after the load.
 const RESTORED: &str = "from-archive";
@@ -89,9 +89,27 @@ pub(crate) fn source_of_load(
         until.map(str::parse).transpose().map_err(|error| usage(format!("--until: {error}")))?;
     check_neighbours(source, until)?;
     drop(fs::remove_dir_all(&restored));
-    restore(&archive, until, programs, &restored)
-        .inspect_err(|_| drop(fs::remove_dir_all(&restored)))?;
+    fill_at_once(&restored, |into| restore(&archive, until, programs, into))?;
     Ok(restored)
+}
+
+/// The directory gets its name only when it is whole, so an interruption leaves nothing of the data.
+fn fill_at_once(directory: &Path, fill: impl FnOnce(&Path) -> Result<()>) -> Result<()> {
+    let parent = directory.parent().context("it needs a directory")?;
+    let failed = |error| anyhow!("cannot write {}: {error}", directory.display());
+    create_directory(parent).map_err(failed)?;
+
+    // No sweeper runs after a power failure.
+    for item in fs::read_dir(parent).map_err(failed)?.flatten() {
+        if item.file_name().as_encoded_bytes().starts_with(b"outrigger-load-") {
+            drop(fs::remove_dir_all(item.path()));
+        }
+    }
+
+    let new = sweeper::private_directory_in(parent, "load").map_err(failed)?;
+    fill(new.path())?;
+    fs::rename(new.path(), directory).map_err(failed)?;
+    fs::File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)
 }
 
 /// Says which state was taken from an archive.

@@ -15,7 +15,7 @@ use super::editor::{Editor, select};
 use crate::backups::save::SourceArgs;
 use crate::backups::scratch;
 use crate::data::export::{read_cluster, read_past};
-use crate::os::output::{eprint_line, print_line, succeed_with};
+use crate::os::output::{eprint_line, print_line};
 use crate::os::sweeper;
 use crate::os::waiting::runtime;
 
@@ -40,12 +40,15 @@ pub(crate) struct RowChoice {
     /// Take a parent row that has changed for the same row, although a new row may have taken its id
     #[arg(long)]
     same_parents: bool,
-    /// Take each row that differs for a new row that has taken the id, and give the old row a new id. Do it only once
+    /// Take each row that differs for a new row that has taken the id, and give the old row a new id
     #[arg(long, conflicts_with = "overwrite")]
     new_ids: bool,
-    /// Bring the rows back although triggers change them [default: refuse, and name the changes]
+    /// Bring the rows back although triggers change them, or other rows [default: refuse, and name the changes]
     #[arg(long)]
     accept_changes: bool,
+    /// Give a row a new id although an equal row has a higher id [default: refuse, because it has probably come back already]
+    #[arg(long, requires = "new_ids")]
+    accept_duplicates: bool,
     /// The migrations of your program, if a purge has removed the text of a later one from the cluster
     #[arg(long, value_name = "DIR")]
     migrations: Option<PathBuf>,
@@ -88,6 +91,7 @@ pub(crate) fn bring_back(
         merge,
         trusts_parents: choice.same_parents,
         accepts_changes: choice.accept_changes,
+        accepts_duplicates: choice.accept_duplicates,
         migrates: !choice.no_migrations,
         migrations: choice.migrations.as_deref(),
     };
@@ -100,6 +104,7 @@ pub(crate) fn bring_back(
         tallies.iter().any(|it| *it != Tally::default()),
         "{table} had no such row at that moment, or a later migration deletes it (add --no-migrations). Name the entry before the one that has deleted them; `outrigger log --table {table}` shows that, also with --archive DIR"
     );
+    let lacks_children = returning.lacks_children;
     let rows = tallies.iter().map(Tally::written).sum();
     if rows > 0 && !choice.dry_run {
         // The cluster notices a migration only from the first step on.
@@ -119,7 +124,16 @@ pub(crate) fn bring_back(
     let mut lines: Vec<_> =
         parts.iter().zip(&tallies).flat_map(|(part, it)| describe(part, it, choice)).collect();
     lines.extend((choice.dry_run || rows == 0).then(|| "Nothing was changed.".to_owned()));
-    succeed_with(&lines.join("\n"))
+    print_line(&lines.join("\n"))?;
+
+    let is_whole = !lacks_children && !tallies.iter().any(leaves_out);
+    let verb = if choice.dry_run { "would come" } else { "have come" };
+    ensure!(is_whole, "not all rows {verb} back. The lines above say which are left out, and why");
+    Ok(ExitCode::SUCCESS)
+}
+
+fn leaves_out(Tally { differing, refused, incomplete, orphans, .. }: &Tally) -> bool {
+    [differing, refused, incomplete, orphans].iter().any(|keys| keys.count > 0)
 }
 
 /// Adds what the cluster has done with the rows that were chosen.

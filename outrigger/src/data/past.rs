@@ -274,6 +274,10 @@ pub(crate) fn bring_back(
             "there was no key with this prefix at that moment. To see when it was deleted: outrigger log --archive DIR --key PREFIX"
         );
     }
+    ensure!(
+        [Fate::Kept, Fate::Leased].iter().all(|fate| tally.0[*fate as usize].0 == 0),
+        "not all keys have come back. The lines above say which are left out, and why"
+    );
     Ok(ExitCode::SUCCESS)
 }
 

@@ -11,7 +11,7 @@ use super::messages::Request;
 use super::secrets::Keys;
 use super::setup::{self, Founding, variables_in};
 use super::{Deploy, Deployment, Project, earlier};
-use crate::upgrade::commits::Past;
+use crate::upgrade::commits::{self, Past};
 
 /// Room for libraries, the executable, and the first files of a node.
 const NEW_BYTES: u64 = 500 << 20;
@@ -208,7 +208,10 @@ impl Deployment<'_> {
                 settings.file_name()
             );
         }
-        self.doubt = commit.as_ref().and_then(|commit| past.doubt(settings.directory(), commit));
+        self.doubt = match commit {
+            Some(commit) => past.doubt(settings.directory(), commit),
+            None => commits::not_compared(settings.directory()),
+        };
         Ok(())
     }
 

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use ignore::{DirEntry, WalkBuilder};
+use protocol::keys::KEY_FILE;
 use protocol::text_file;
 
 use super::messages::{Entry, Libraries, Runtime, Tree};
@@ -19,6 +20,7 @@ use super::secrets::CLUSTER_KEY;
 use super::settings::Settings;
 use super::setup::{LIBRARIES, SCRIPT, WEB};
 use super::sum_of;
+use crate::os::git;
 use crate::supervisor::web::Web;
 
 /// Each path of the package for Python, with its text.
@@ -29,6 +31,9 @@ pub(super) const REQUIREMENTS: &str = "requirements.txt";
 pub(super) const NPMRC: &str = ".npmrc";
 const NPM_LOCK: &str = "package-lock.json";
 const RULES: &str = ".outriggerignore";
+/// Of a backup or a snapshot, of an encrypted file from a bucket, and of a segment of the log.
+const BEGINNINGS_OF_DATA: [&[u8]; 3] = [b"OUTRRAFT", b"OUTRSEAL", b"OUTRIGGR"];
+const TABLE_OF_EXPORTS: &[u8] = b"outrigger_migrations";
 const MAX_FILES: usize = 10_000;
 const MAX_BYTES: u64 = 1 << 30;
 const MAX_FILE_BYTES: u64 = 256 << 20;
@@ -68,7 +73,7 @@ impl Files {
             let name =
                 name.with_context(|| format!("the name of {shown} is not UTF-8. {advice}"))?;
             let content = fs::read(&path).map_err(unreadable)?;
-            if !has_keys(&content) {
+            if !has_keys(&content) && !has_data_of_cluster(&content) {
                 files.insert(
                     name.to_owned(),
                     entry(&content, found.permissions().mode() & 0o100 != 0),
@@ -124,10 +129,18 @@ fn entry(content: &[u8], is_executable: bool) -> Entry {
     Entry { sum: sum_of([content]), bytes: content.len() as u64, is_executable }
 }
 
-/// Finds copies of a file of secrets, whatever their names.
+/// Finds copies of a file of secrets and of an archive's key, whatever their names.
 fn has_keys(content: &[u8]) -> bool {
     let start = format!("{CLUSTER_KEY}=\"");
     content.split(|it| *it == b'\n').any(|line| line.starts_with(start.as_bytes()))
+        || bucket::Keys::are_in(content)
+}
+
+/// Finds backups and exports, whatever their names. Each host would keep them, where no purge reaches them.
+fn has_data_of_cluster(content: &[u8]) -> bool {
+    let is_export = content.starts_with(b"SQLite format 3\0")
+        && content.windows(TABLE_OF_EXPORTS.len()).any(|bytes| bytes == TABLE_OF_EXPORTS);
+    is_export || BEGINNINGS_OF_DATA.iter().any(|beginning| content.starts_with(beginning))
 }
 
 impl Release {
@@ -202,11 +215,13 @@ fn walk(settings: &Settings) -> impl Iterator<Item = Result<PathBuf>> {
             || ["node_modules", "__pycache__"].contains(&&*name)
             || kind == "env"
             || is_setting
+            || name == KEY_FILE
+            || raft::archive::Name::parse(&name).is_some()
             || ["pyvenv.cfg", "supervisor.lock"].iter().any(|it| path.join(it).exists())
             || path.canonicalize().is_ok_and(|it| own.contains(&Some(it)));
         item.depth() == 0 || !is_left_out
     };
-    let is_in_git = directory.ancestors().any(|it| it.join(".git").exists());
+    let is_in_git = git::is_in_clone(directory);
     let mut walk = WalkBuilder::new(directory);
     walk.standard_filters(false).git_ignore(true).parents(is_in_git).require_git(is_in_git);
     walk.add_custom_ignore_filename(RULES).follow_links(true).filter_entry(is_wanted);
@@ -321,6 +336,22 @@ mod tests {
         let built =
             release(&[(".gitignore", "/dist/"), (RULES, "!dist/"), ("dist/b", "")]).unwrap();
         assert!(built.files.tree.files.contains_key("dist/b"));
+    }
+
+    /// Found from outside: each host got the rows of production, and the key of their archive.
+    #[test]
+    fn backups_exports_and_keys_are_no_part_of_a_release_under_any_name() {
+        let key = bucket::Keys::new_line().unwrap();
+        let with_more = release(&[
+            ("a", &key),
+            ("b", "OUTRRAFT…"),
+            ("c", "OUTRSEAL…"),
+            ("d", "SQLite format 3\0… CREATE TABLE outrigger_migrations"),
+            (KEY_FILE, "00"),
+            ("prices.db", "SQLite format 3\0… CREATE TABLE prices"),
+        ]);
+        let names: Vec<_> = with_more.unwrap().files.tree.files.into_keys().collect();
+        assert_eq!(names, ["it's $A.py", SCRIPT, "prices.db", REQUIREMENTS]);
     }
 
     #[test]

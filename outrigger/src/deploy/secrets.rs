@@ -1,10 +1,10 @@
 //! The file of secrets: the keys that `deploy` has made, the bucket's credentials, and the program's variables.
 
 use std::collections::BTreeMap;
-use std::fs::{self, Permissions};
+use std::fs::Permissions;
 use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
@@ -204,6 +204,12 @@ impl Secrets {
     /// `.gitignore` has no effect on a file that git already tracks.
     pub(super) fn check_untracked(&self) -> Result<()> {
         let Some(file) = self.file.as_ref().filter(|_| self.is_changed) else { return Ok(()) };
+        if let Some(refusal) = file.parent().and_then(git::refusal) {
+            bail!(
+                "{refusal}, so it is not known whether your next commit would publish the keys in {}",
+                self.source
+            );
+        }
         ensure!(
             !git::is_tracked(file),
             "git tracks {0}, so your next commit would publish the keys. Run `git rm --cached {0}`, or name another file in `secrets`",
@@ -218,7 +224,7 @@ impl Secrets {
         // A project without git may get it later. A file that is tracked on purpose, such as an encrypted one, stays so.
         let is_open = git::is_ignored(file).map_or(self.is_changed, |is_ignored| !is_ignored);
         if is_open && !git::is_tracked(file) {
-            add_to_gitignore(file)?;
+            git::ignore(file)?;
         }
         if self.is_changed {
             settings::save(file, &self.text, Permissions::from_mode(0o600))
@@ -226,20 +232,6 @@ impl Secrets {
             Ok(())
         }
     }
-}
-
-fn add_to_gitignore(file: &Path) -> Result<()> {
-    let name = file.file_name().unwrap_or_default().to_string_lossy();
-    let escape = |it: char| "\\*?[ ".contains(it).then_some('\\').into_iter().chain([it]);
-    let rule = format!("\n/{}\n", name.chars().flat_map(escape).collect::<String>());
-
-    let rules = file.with_file_name(".gitignore");
-    let present = fs::read(&rules).unwrap_or_default();
-    if present.ends_with(rule.trim_start().as_bytes()) {
-        return Ok(());
-    }
-    fs::write(&rules, [present, rule.into_bytes()].concat().trim_ascii_start())
-        .map_err(|error| anyhow!("cannot write {}: {error}", rules.display()))
 }
 
 fn values(text: &str) -> Result<BTreeMap<String, Option<String>>> {
@@ -273,6 +265,8 @@ fn values(text: &str) -> Result<BTreeMap<String, Option<String>>> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

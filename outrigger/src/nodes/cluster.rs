@@ -16,6 +16,7 @@ use crate::nodes::dev_arguments::Dev;
 use crate::os::files::real_path;
 use crate::os::files::replace_with;
 use crate::os::ports::RAFT_OFFSET;
+use crate::os::sweeper;
 use crate::supervisor::{
     Bootstrap, NodeProvider, NodeSettings, Programs, STOP_GRACE, first_index_variable, lock, run,
 };
@@ -59,7 +60,7 @@ impl Cluster {
     /// Finds the cluster for these arguments, or defines a new one.
     pub(crate) fn open(dev: &Dev) -> Result<Self> {
         let Some(directory) = &dev.data else {
-            let directory = tempfile::Builder::new().prefix("outrigger-").tempdir()?.keep();
+            let directory = sweeper::private_directory("dev")?.keep();
             return Self::define(dev, directory);
         };
         let directory = real_path(directory)?;
@@ -267,6 +268,10 @@ pub(crate) fn supervise(directory: &Path) -> Result<ExitCode> {
     }
     let cluster = Cluster::read(directory)?;
     let _lock = lock(directory)?;
+    // What was loaded may be the data of production, so not even a kill leaves it behind.
+    if cluster.is_temporary && cluster.load.is_some() {
+        sweeper::remove_at_exit(directory);
+    }
     // The key-value store does not need this directory.
     if cluster.programs.title().is_some() || cluster.called_from.exists() {
         std::env::set_current_dir(&cluster.called_from)?;

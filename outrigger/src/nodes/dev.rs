@@ -40,6 +40,7 @@ use crate::os::output::{as_warnings, print};
 use crate::os::ports::{self, HTTP_OFFSET, RAFT_OFFSET};
 use crate::os::shell::{invoked_as, with_paths};
 use crate::os::signals::StopSignals;
+use crate::os::sweeper;
 use crate::os::waiting::{pause, runtime};
 use crate::supervisor::cluster_readiness::{Readiness, State};
 use crate::supervisor::control::{self, ControlError, Request, RunningSupervisor};
@@ -114,8 +115,12 @@ pub(crate) fn run(mut dev: Dev) -> Result<ExitCode> {
         let started = unpacked.and_then(|()| Foreground::start(cluster, dev.detach));
         let mut foreground = started.inspect_err(|_| {
             // Nothing uses the directory yet.
-            drop(temporary.map(fs::remove_dir_all));
+            drop(temporary.as_ref().map(fs::remove_dir_all));
         })?;
+        // From here on, the supervisor removes the directory, and it may run longer than this process.
+        if let Some(directory) = &temporary {
+            sweeper::keep(directory);
+        }
         ensure!(
             foreground.is_owner || site.is_none(),
             "the cluster is running already, and --web starts its own. Stop it first"

@@ -14,6 +14,7 @@ use protocol::keys::{ClusterKeys, KeyFile};
 
 use crate::os::error::usage;
 use crate::os::files::{real_path, replace_with};
+use crate::os::git;
 use crate::os::output::succeed_with;
 use crate::supervisor::commands::ClusterArgs;
 
@@ -64,6 +65,7 @@ fn new_archive_key(file: &Path) -> Result<ExitCode> {
         })
     };
     write().map_err(|error| anyhow!("cannot write {}: {error}", file.display()))?;
+    git::keep_out(file);
     let others = if old.is_some() {
         " Its older keys stay, for the older files. Give it to all nodes."
     } else {

@@ -1,11 +1,11 @@
 //! A second process that removes temporary files when this one has ended, in whatever way.
 //!
-//! Its input has their paths, each ended by a zero byte. The end of that input is its signal.
+//! Its input has their paths, each after [`REMOVE`] or [`KEEP`], and ended by a zero byte. The end of that input is its signal.
 
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::fs;
 use std::io::{self, BufRead, Write};
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -23,16 +23,27 @@ pub(crate) const NAME: &str = "temp-sweeper";
 /// A process that is ending can still create files in a directory.
 const ATTEMPTS: u32 = 50;
 const INTERVAL: Duration = Duration::from_millis(100);
+const REMOVE: u8 = b'-';
+const KEEP: u8 = b'+';
 
 /// The path must have a random name. Without a sweeper, only a regular end removes it.
 pub(crate) fn remove_at_exit(path: &Path) {
+    tell(REMOVE, path);
+}
+
+/// Takes back [`remove_at_exit`], for a path that another process goes on to use.
+pub(crate) fn keep(path: &Path) {
+    tell(KEEP, path);
+}
+
+fn tell(order: u8, path: &Path) {
     static SWEEPER: LazyLock<io::Result<Child>> = LazyLock::new(|| {
         let mut command = Command::new(protocol::internal::system::own_file()?);
         command.arg0(NAME).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
     });
     if let Ok(Child { stdin: Some(input), .. }) = &*SWEEPER {
-        drop((&*input).write_all(&[path.as_os_str().as_bytes(), b"\0"].concat()));
+        drop((&*input).write_all(&[&[order], path.as_os_str().as_bytes(), b"\0"].concat()));
     }
 }
 
@@ -55,9 +66,13 @@ pub(crate) fn main() -> ExitCode {
     // A service manager sends its signal to all processes at once.
     let _survived = runtime().map(|runtime| runtime.block_on(async { StopSignals::listen() }));
     let mut paths: Vec<PathBuf> = Vec::new();
-    for path in io::stdin().lock().split(0).map_while(Result::ok) {
-        paths.retain(|path| path.exists());
-        paths.push(OsString::from_vec(path).into());
+    for line in io::stdin().lock().split(0).map_while(Result::ok) {
+        let Some((&order, path)) = line.split_first() else { continue };
+        let path = Path::new(OsStr::from_bytes(path));
+        paths.retain(|known| known != path && known.exists());
+        if order == REMOVE {
+            paths.push(path.to_owned());
+        }
     }
     for _ in 0..ATTEMPTS {
         paths.retain(|path| path.exists());

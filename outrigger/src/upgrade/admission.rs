@@ -90,7 +90,9 @@ async fn check(
         let is_ended = match until {
             // The checks above have met its cause, or the nodes' own checks will.
             Until::Passes => true,
-            Until::Accepted => differs || has_dry_run && terms.on_difference == OnDifference::Accept,
+            Until::Accepted => {
+                differs || has_dry_run && terms.on_difference == OnDifference::Accept
+            }
             Until::Forced => false,
         };
         if !is_ended && (differs || objections.is_empty()) {

@@ -99,24 +99,36 @@ pub(super) async fn check_migrations(
     if lost.is_empty() { Ok(()) } else { Err(Objection::Lacks(lost.join(", "))) }
 }
 
-/// Returns the directory of the program's main file, if git tracks that.
-fn tracked_directory(node: &Node) -> Option<PathBuf> {
-    let directory = node.description.working_directory.as_deref()?;
-    let mut files = node.description.program.iter().map(|word| directory.join(word));
-    let main = files.find(|file| file.is_file() && git::is_tracked(file))?;
-    main.parent().map(Path::to_owned)
+/// Returns a sentence if this directory has no known commit only because git refuses to answer.
+pub(crate) fn not_compared(directory: &Path) -> Option<String> {
+    let refusal = git::refusal(directory)?;
+    Some(format!("{refusal}, so these files may be of an older commit than the running one"))
+}
+
+/// Returns the files that the command of the program names.
+fn named_files(node: &Node) -> Vec<PathBuf> {
+    let Some(directory) = &node.description.working_directory else { return Vec::new() };
+    let words = node.description.program.iter().map(|word| directory.join(word));
+    words.filter(|file| file.is_file()).collect()
 }
 
 /// Prints where the new files come from. With `is_noted`, the log says so, too.
 pub(super) async fn tell(cluster: &Description, change: &Change, is_noted: bool) {
     let Some(node) = change.nodes.first() else { return };
-    let Some(directory) = tracked_directory(node) else { return };
-    let Some(commit) = git::commit_in(&directory) else { return };
+    let files = named_files(node);
+    let directory = files.iter().find(|file| git::is_tracked(file)).and_then(|main| main.parent());
+    let Some((directory, commit)) = directory.zip(directory.and_then(git::commit_in)) else {
+        // The first file can be an interpreter, in a clone of its own.
+        if let Some(doubt) = files.last().and_then(|file| file.parent()).and_then(not_compared) {
+            print(&format!("warning: {doubt}\n"));
+        }
+        return;
+    };
 
     print(&format!("Version {} is {commit}.\n", change.new));
     let lineage = ask(cluster, node, &Request::Lineage).await.unwrap_or_default();
     let brakes = ask(cluster, node, &Request::Brakes).await.unwrap_or_default();
-    if let Some(doubt) = Past::of(&lineage, &brakes, Some(change.old)).doubt(&directory, &commit) {
+    if let Some(doubt) = Past::of(&lineage, &brakes, Some(change.old)).doubt(directory, &commit) {
         print(&format!("warning: {doubt}\n"));
     }
     if is_noted {
@@ -164,5 +176,12 @@ mod tests {
             let doubt = past.doubt(directory, new).unwrap_or_default();
             assert!(doubt.contains(expected) && doubt.is_empty() == expected.is_empty(), "{doubt}");
         }
+
+        // Found from outside, in a clone of another user: the refusal of git counted as a project without git.
+        assert_eq!(not_compared(directory), None);
+        assert_eq!(commit_after("git config core.repositoryformatversion 99"), None);
+        assert!(not_compared(directory).unwrap().starts_with("git refuses to read the clone ("));
+        assert_eq!(commit_after("rm -r .git"), None);
+        assert_eq!(not_compared(directory), None);
     }
 }

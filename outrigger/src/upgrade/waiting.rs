@@ -345,7 +345,12 @@ impl<'a> Preview<'a> {
             let [old, new];
             ([old, new], end) = self.try_one(sample).await;
             if let (Ok(CommandResult::Done(_)), Err(_)) = (&old, &new) {
-                self.found.broken.push(sample.name.clone());
+                // An objection reaches logs and warnings, so it must not have the arguments of a timer.
+                let name = match sample.name.split_once(" {") {
+                    Some((beginning, _)) => format!("{beginning}\""),
+                    None => sample.name.clone(),
+                };
+                self.found.broken.push(name);
             }
             if !matches!(new, Ok(CommandResult::Done(_))) {
                 self.found.has_difference |= matches!(old, Ok(CommandResult::Done(_)));

@@ -2,13 +2,16 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
+use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
 use std::process::Stdio;
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::harness::cluster::Cluster;
-use crate::harness::command::{expect_outputs, fail, is_alive, is_installed, outrigger, succeed};
+use crate::harness::command::{
+    expect_outputs, fail, is_alive, is_installed, outrigger, pids, succeed,
+};
 use crate::harness::ports::RAFT;
 use crate::harness::wait::wait_until;
 
@@ -127,6 +130,49 @@ fn upload_counts_only_if_it_has_read_everything_and_ended() {
     );
 }
 
+/// Found from outside: the rows of production stayed in `TMPDIR`.
+#[test]
+fn killed_load_of_dev_leaves_no_temporary_data() {
+    let cluster = Cluster::started(&["--nodes", "1"]);
+    let (temporary, backup) = (cluster.path("tmp"), cluster.path("backup"));
+    fs::create_dir(&temporary).unwrap();
+    cluster.control(&["save", &backup]);
+    cluster.control(&["stop"]);
+    // This bucket never answers, so `dev` stays in its load.
+    let bucket = TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = format!("http://{}", bucket.local_addr().unwrap());
+    let variables = [
+        ("AWS_ENDPOINT_URL", &*endpoint),
+        ("AWS_ACCESS_KEY_ID", "id"),
+        ("AWS_SECRET_ACCESS_KEY", "secret"),
+        ("TMPDIR", &temporary),
+    ];
+    let port_base = cluster.port_base();
+    let load = |source: &str| {
+        let mut dev = outrigger();
+        dev.args(["dev", "--detach", "--nodes=1", "--port-base", &port_base, "--load", source]);
+        dev.envs(variables).spawn().unwrap()
+    };
+    let directory = || fs::read_dir(&temporary).unwrap().flatten().next().map(|it| it.path());
+
+    let mut dev = load("s3://backups/shop");
+    bucket.set_nonblocking(true).unwrap();
+    let mut request = None;
+    wait_until("the load begins", || {
+        request = bucket.accept().ok();
+        request.is_some()
+    });
+    assert!(fs::metadata(directory().unwrap()).unwrap().mode().trailing_zeros() >= 6);
+    dev.kill().unwrap();
+    dev.wait().unwrap();
+    wait_until("the directory of the killed command is gone", || directory().is_none());
+
+    assert!(load(&backup).wait().unwrap().success());
+    let supervisor = pids(&succeed(&["ps", "--data", directory().unwrap().to_str().unwrap()]))[0];
+    kill_process(Pid::from_raw(supervisor.try_into().unwrap()).unwrap(), Signal::KILL).unwrap();
+    wait_until("the directory of the killed supervisor is gone", || directory().is_none());
+}
+
 #[test]
 fn killed_command_leaves_no_process_and_no_temporary_file() {
     let cluster = Cluster::started(&["--nodes", "1"]);
@@ -147,7 +193,7 @@ fn killed_command_leaves_no_process_and_no_temporary_file() {
         let mut command = outrigger().args(words).env("TMPDIR", &temporary).spawn().unwrap();
         wait_until("it has started a process", || started().is_some());
         assert_ne!(fs::read_dir(&temporary).unwrap().count(), 0, "{words:?}");
-        for item in fs::read_dir(&temporary).unwrap().flatten().filter(|_| words[0] == "save") {
+        for item in fs::read_dir(&temporary).unwrap().flatten() {
             assert!(
                 item.metadata().is_ok_and(|it| it.mode().trailing_zeros() >= 6),
                 "others can read {item:?}"

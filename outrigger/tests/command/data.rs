@@ -9,7 +9,9 @@ use crate::harness::wait::wait_until;
 const EXAMPLE: &str = include_str!("../../../examples/python/tables_without_library.py");
 const MORE: &str = r#"
 TABLES["migrations"].append({"name": "shop", "sql": """CREATE TABLE orders (id INTEGER PRIMARY KEY, note TEXT);
-    CREATE TABLE items (parent INTEGER REFERENCES orders ON DELETE CASCADE, price TEXT COLLATE decimal, scan BLOB)"""})
+    CREATE TABLE items (parent INTEGER REFERENCES orders ON DELETE CASCADE, price TEXT COLLATE decimal, scan BLOB);
+    CREATE TABLE payments (id INTEGER PRIMARY KEY, cents INTEGER); CREATE TABLE totals AS SELECT 0 AS cents;
+    CREATE TRIGGER booked AFTER INSERT ON payments BEGIN UPDATE totals SET cents = cents + new.cents; END"""})
 while line :="#;
 const MANY: &str = "WITH n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n LIMIT 120000) SELECT i AS id, printf('%030d', i) AS note FROM n";
 
@@ -137,11 +139,11 @@ fn rows_come_back_from_a_backup_and_the_keys_that_were_taken_are_named() {
             ("o bring-back backup orders --where 'oops > 9'", "no such column: oops"),
             (
                 "o bring-back backup nothing",
-                "no table nothing at that moment. Its tables: counts, items, orders",
+                "no table nothing at that moment. Its tables: counts, items, orders, payments, totals",
             ),
             (
-                "o bring-back backup orders",
-                "(add --overwrite): 2\n    1..2\nitems: rows brought back: 1",
+                "o bring-back backup orders 2>/dev/null; echo exit $?",
+                "(add --overwrite): 2\n    1..2\nitems: rows brought back: 1\nexit 1",
             ),
             (
                 "o sql 'SELECT group_concat(note), (SELECT parent FROM items) FROM orders' --format csv",
@@ -152,7 +154,19 @@ fn rows_come_back_from_a_backup_and_the_keys_that_were_taken_are_named() {
                 "Already as they were: 2\n  Replaced, without their children: 1\n    2",
             ),
             ("o bring-back backup orders --new-ids", "with new ids: 1\n    old: 1\n    new: 5\n"),
+            ("o bring-back backup orders --new-ids", "probably come back already"),
+            ("o bring-back backup orders --new-ids --accept-duplicates --dry-run", "new: 6\n"),
             ("o sql 'SELECT group_concat(parent ORDER BY parent) FROM items'", "4,5"),
+            // Found from outside: the trigger booked the payments again.
+            (
+                "o sql --write 'INSERT INTO payments VALUES (1, 500)'; o save paid; o sql --write 'DELETE FROM payments'; \
+                 o bring-back paid payments",
+                "nothing was written: triggers would also change other rows, of totals,",
+            ),
+            (
+                "o bring-back paid payments --no-triggers && o sql 'SELECT sum(cents) FROM (SELECT cents FROM totals UNION ALL SELECT cents FROM payments)'",
+                "\n1000",
+            ),
             ("o export old.db --until 5", "--until needs --from"),
             ("o export old.db; o bring-back old.db orders", "it is a SQLite file, and no backup"),
             ("o log --table ordres", "no entry has written to a table ordres"),
@@ -160,6 +174,30 @@ fn rows_come_back_from_a_backup_and_the_keys_that_were_taken_are_named() {
                 "export OUTRIGGER_TOKEN=$(o token write --name ann); echo id >in.csv; \\
                  for it in purge 'export x' 'import in.csv --table orders' 'bring-back backup orders'; do o $it 2>&1; done | grep -c 'role admin'",
                 "4",
+            ),
+        ],
+    );
+}
+
+/// Found from outside: the next `git add .` took the rows of production, and the key of their archive.
+#[test]
+fn git_ignores_a_backup_an_export_and_the_key_of_an_archive() {
+    let Some(cluster) = start(&["--nodes=1"]) else { return };
+    let write = "o save 'my copy' && o export rows && outrigger new-key --archive secret";
+    let added = "git add . && echo added: $(git ls-files).";
+    expect(
+        &cluster,
+        &[
+            (&format!("git init -q a; cd a; {write} && {added}"), "added: .gitignore."),
+            (
+                &format!(
+                    "mkdir b; cd b; touch .gitignore outrigger.toml; {write} && git init -q && {added}"
+                ),
+                "added: .gitignore outrigger.toml.",
+            ),
+            (
+                &format!("mkdir c; cd c; {write} && echo has: $(ls -A)."),
+                "has: my copy rows secret.",
             ),
         ],
     );

@@ -32,7 +32,7 @@ pub(super) enum Kind {
 
 impl Name {
     /// Returns `None` for a file that does not belong to an archive.
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let (cluster, rest) = text.strip_suffix(".lz4")?.split_once('_')?;
         let (entries, rest) = rest.split_once('_')?;
         let ((first, last), (time, kind)) = (entries.split_once('-')?, rest.rsplit_once('.')?);

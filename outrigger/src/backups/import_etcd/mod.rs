@@ -35,7 +35,7 @@ use state_machine::kv::{self, ImportedLease};
 use self::etcd::{Etcd, Source};
 use crate::os::error::usage;
 use crate::os::output::print;
-use crate::os::sweeper;
+use crate::os::{git, sweeper};
 
 /// Keys in one answer of the first pass, and of the second one.
 const PAGE_KEYS: i64 = 20_000;
@@ -87,6 +87,7 @@ pub(crate) fn run(Import { source, file }: &Import) -> Result<ExitCode> {
         .and_then(|()| fs::rename(&written, file))
         .and_then(|()| File::open(parent)?.sync_all())
         .map_err(cannot_write)?;
+    git::keep_out(file);
     let leases = leases.len();
     print(&format!("Wrote {name}: revision {revision}, keys: {count}, leases: {leases}.\n"));
     if now != revision {

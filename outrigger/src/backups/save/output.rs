@@ -16,8 +16,8 @@ use tempfile::NamedTempFile;
 use tokio::process::Command;
 
 use crate::backups::places;
-use crate::os::sweeper;
 use crate::os::waiting::runtime;
+use crate::os::{git, sweeper};
 
 const STANDARD_OUTPUT: [&str; 4] = ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"];
 /// The name of a backup begins with this until it is complete.
@@ -65,7 +65,9 @@ impl Output {
             }
             Err(_) => {
                 let output = Self::File(path.to_owned());
-                return output.new_copy().map(|_can_be_written| output);
+                let _can_be_written = output.new_copy()?;
+                git::keep_out(path);
+                return Ok(output);
             }
         };
         if File::is_terminal(&stream) {
@@ -93,6 +95,7 @@ impl Output {
         let Self::File(path) = self else { return None };
         let mut name = path.clone().into_os_string();
         name.push(UNTRIED);
+        git::keep_out(name.as_ref());
         let mut untried = Self::File(name.clone().into());
         untried.deliver(copy).ok().map(|()| name.into())
     }

@@ -14,6 +14,7 @@ use raft::wal::RealDisk;
 use super::output::{PARTIAL, UNTRIED, is_standard_output};
 use super::{Save, Saved};
 use crate::os::error::{CommandError, usage};
+use crate::os::git;
 use crate::os::output::{eprint_line, print};
 use crate::os::waiting::pause;
 use crate::supervisor::control::ControlError;
@@ -40,7 +41,7 @@ pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode> {
             "in a bucket, --archive makes the backups, and deletes the old ones. Add that flag"
         ));
     }
-    let _locked = directory.map(|it| prepare(it, "--every")).transpose()?;
+    let _locked = directory.map(|it| prepare(it, "--every", "outrigger-*.backup*")).transpose()?;
     // A service that restarts again and again must not replace all old backups.
     let newest = directory.and_then(|it| backups_in(it).pop()?.metadata().ok()?.modified().ok());
     if let Some(age) = newest.and_then(|time| time.elapsed().ok()).filter(|age| *age < every) {
@@ -94,7 +95,7 @@ fn may_have_told_nodes(error: &anyhow::Error) -> bool {
 }
 
 /// Creates and locks the directory, and removes what a killed run has left.
-pub(super) fn prepare(directory: &Path, flag: &str) -> Result<File> {
+pub(super) fn prepare(directory: &Path, flag: &str, pattern: &str) -> Result<File> {
     let place = directory.display();
     let unusable =
         |reason| usage(format!("{flag} needs a directory; cannot use {place}: {reason}"));
@@ -110,6 +111,7 @@ pub(super) fn prepare(directory: &Path, flag: &str) -> Result<File> {
     for partial in files_in(directory, |name| name.starts_with(PARTIAL)) {
         drop(fs::remove_file(partial));
     }
+    git::keep_all_out(directory, pattern);
     Ok(lock)
 }
 

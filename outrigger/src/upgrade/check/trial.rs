@@ -133,8 +133,7 @@ pub(super) struct Copy<'a> {
 
 impl Subject {
     pub(super) fn new(programs: Programs, queries: Vec<Bytes>) -> Result<Self> {
-        let work = tempfile::Builder::new().prefix("outrigger-check-").tempdir()?;
-        sweeper::remove_at_exit(work.path());
+        let work = sweeper::private_directory("check")?;
         Ok(Self {
             programs,
             queries,

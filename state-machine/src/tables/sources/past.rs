@@ -36,6 +36,7 @@ use crate::tables::tools::export::open_body;
 
 /// Which rows shall come back, and how.
 #[derive(Clone, Copy, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "they are flags")]
 pub struct RowRequest<'a> {
     /// Its present name, or its name at the past moment.
     pub table: &'a str,
@@ -45,8 +46,10 @@ pub struct RowRequest<'a> {
     pub merge: Merge,
     /// Whether a parent that has changed is taken for the same row.
     pub trusts_parents: bool,
-    /// Whether triggers may change the rows that come back.
+    /// Whether triggers may change the rows that come back, and other rows.
     pub accepts_changes: bool,
+    /// Whether a row may get a new id although an equal row has a higher id.
+    pub accepts_duplicates: bool,
     /// Whether the later migrations run on the old rows.
     pub migrates: bool,
     /// The migrations of the program, for those whose text the cluster no longer has.
@@ -63,6 +66,8 @@ pub struct ReturningRows {
     pub tallies: Vec<Tally>,
     /// What the user should know.
     pub notes: Vec<String>,
+    /// Whether the children of some rows stay away. No tally has them, and a note says why.
+    pub lacks_children: bool,
     /// The rows fit tables that have run so many migrations.
     pub migrations: usize,
 }
@@ -87,7 +92,16 @@ impl ReturningRows {
         }
         let (staged, tallies) = (Vec::new(), Vec::new());
         let migrations = migrations::count_done(&present.db)?;
-        let mut it = Self { past, present, merge, staged, tallies, notes, migrations };
+        let mut it = Self {
+            past,
+            present,
+            merge,
+            staged,
+            tallies,
+            notes,
+            lacks_children: false,
+            migrations,
+        };
         let number = it.part_for(root, None)?.ok_or_else(|| {
             SourceError::Refused(format!("the cluster has no table {table} any more"))
         })?;
@@ -105,19 +119,17 @@ impl ReturningRows {
                 merge.taken,
             )?);
         }
+        if merge.taken == Taken::Renumber && !request.accepts_duplicates {
+            outcome::refuse_duplicates(&it.present.db, &it.staged[number])?;
+        }
         // New ids change the rows, but the cluster must get them as they were.
         for Staged { stage, .. } in it.staged.iter().filter(|_| merge.taken == Taken::Renumber) {
             let copy = format!("CREATE TABLE {stage}_past AS SELECT * FROM {stage} ORDER BY rowid");
             it.present.db.execute_batch(&copy)?;
         }
-        let before = outcome::count_rows(&it.present.db, &it.staged)?;
+        let before = outcome::other_rows(&it.present.db, &it.staged, merge)?;
         it.tallies = merging::write(&it.present, &it.staged, merge)?;
-        it.notes.extend(outcome::check(
-            &it.present.db,
-            (&it.staged, &it.tallies),
-            &before,
-            request,
-        )?);
+        it.notes.extend(outcome::check(&it.present.db, &it.staged, &before, request)?);
         it.note_triggers()?;
         Ok(it)
     }
@@ -206,6 +218,7 @@ impl ReturningRows {
                     .to_owned()
             }
         };
+        self.lacks_children |= Shape::of(&self.present.db, &child.name)?.is_some();
         self.notes.push(format!(
             "what ON DELETE {} has done to rows of {} is not undone, because {why}",
             link.on_delete, child.name

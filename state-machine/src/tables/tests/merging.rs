@@ -35,6 +35,7 @@ fn request(table: &str, merge: Merge) -> RowRequest<'_> {
         merge,
         trusts_parents: false,
         accepts_changes: false,
+        accepts_duplicates: false,
         migrates: true,
         migrations: None,
     }
@@ -53,8 +54,9 @@ fn try_request(
 }
 
 fn choose(pair: &Pair, past: &Path, condition: &str, merge: Merge) -> ReturningRows {
-    try_request(pair, past, &RowRequest { condition: Some(condition), ..request("Orders", merge) })
-        .unwrap()
+    // The trigger `learn` notes each new id.
+    let all = RowRequest { accepts_changes: true, ..request("Orders", merge) };
+    try_request(pair, past, &RowRequest { condition: Some(condition), ..all }).unwrap()
 }
 
 fn send(pair: &mut Pair, returning: &ReturningRows) -> Vec<Tally> {
@@ -318,7 +320,7 @@ fn rows_that_a_trigger_would_change_are_refused_and_a_replaced_row_gets_a_note()
         .notes
         .concat();
     assert!(
-        notes.contains("is 60") && notes.contains("add to lines, beside the old rows: 1"),
+        notes.contains("is 60") && notes.contains("also change other rows, of lines"),
         "{notes}"
     );
     let quiet = request("invoices", Merge { fires_triggers: false, ..CAREFUL });

@@ -58,7 +58,7 @@ impl Target {
             .then(|| sweeper::private_directory("archive"))
             .transpose()?;
         let directory = spool.as_ref().map_or(place, |it| it.path().to_owned());
-        let lock = schedule::prepare(&directory, "--archive")?;
+        let lock = schedule::prepare(&directory, "--archive", "*_*-*_*.lz4")?;
         let files = Mutex::new(Catalogue::of(&directory).map_err(usage)?);
         Ok(Self { directory, way, files, _spool: spool, _lock: lock })
     }

@@ -1,28 +1,101 @@
-//! Checks that the rows which a merge has written equal the old rows.
+//! Checks that the rows which a merge has written equal the old rows, and that the merge does nothing twice.
 //!
-//! A trigger cannot know that a row is old. It adds each line to the total of an invoice that has come back with its total.
+//! A trigger cannot know that a row is old. It adds each line to the total of an invoice that has come back with its total,
+//! and each payment to a balance that has it already.
 
 use std::collections::BTreeMap;
 
-use protocol::tables::edits::Tally;
+use protocol::tables::edits::Merge;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Result, Row};
+use xxhash_rust::xxh3::Xxh3;
 
 use super::RowRequest;
-use crate::tables::import::merging::{Fate, Staged};
+use crate::tables::import::merging::{Fate, Staged, cells};
 use crate::tables::import::shape::{Shape, listed};
 use crate::tables::sources::{SHOWN_CHARACTERS, SourceError};
-use crate::tables::sql::quoted;
+use crate::tables::sql::{quoted, values};
 
 /// The number of rows that differ in a column, and the first of them in words.
 type Difference = (u64, String);
 
-/// Returns the number of rows that the table of each part has.
-pub(super) fn count_rows(db: &Connection, all: &[Staged]) -> Result<Vec<i64>> {
-    let count = |it: &Staged| {
-        db.query_one(&format!("SELECT count(*) FROM {}", it.table), [], |row| row.get(0))
-    };
-    all.iter().map(count).collect()
+/// For each table: a checksum of the rows that the merge itself does not write.
+pub(super) type OtherRows = BTreeMap<String, u128>;
+
+/// Empty if no trigger can fire. A search is left out, because its trigger must add a row again.
+pub(super) fn other_rows(db: &Connection, all: &[Staged], merge: Merge) -> Result<OtherRows> {
+    let mut triggers = db.prepare(
+        "SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE",
+    )?;
+    let mut has_triggers = false;
+    for Staged { part, .. } in all {
+        has_triggers |= triggers.exists([&part.table])?;
+    }
+    if !merge.fires_triggers || !has_triggers {
+        return Ok(OtherRows::new());
+    }
+
+    let mut tables = db.prepare(
+        "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'table' \
+         AND name NOT GLOB 'sqlite_*' AND name NOT GLOB 'outrigger_*'",
+    )?;
+    let tables = tables.query_map([], |row| row.get(0))?.collect::<Result<Vec<String>>>()?;
+    tables.into_iter().map(|table| checksum(db, all, &table).map(|sum| (table, sum))).collect()
+}
+
+fn checksum(db: &Connection, all: &[Staged], table: &str) -> Result<u128> {
+    // The merge gives a row that it cannot write another fate, so only these two fates mean the same before and after it.
+    let [equal, differing] = [Fate::Equal, Fate::Differing].map(|fate| fate as u8);
+    let mut conditions = vec!["true".to_owned()];
+    for Staged { part, stage, key, .. } in all.iter().filter(|it| it.part.table == table) {
+        let is_same =
+            |at: &usize| format!("c{at} COLLATE BINARY IS +now.{}", quoted(&part.columns[*at]));
+        let has_key = key.iter().map(is_same).collect::<Vec<_>>().join(" AND ");
+        conditions.push(format!(
+            "NOT EXISTS (SELECT 1 FROM {stage} WHERE {has_key} AND +fate NOT IN ({equal}, {differing}))"
+        ));
+    }
+
+    let select =
+        format!("SELECT * FROM main.{} AS now WHERE {}", quoted(table), conditions.join(" AND "));
+    let mut select = db.prepare(&select)?;
+    let columns = select.column_count();
+    let (mut rows, mut sum) = (select.query([])?, 0_u128);
+    while let Some(row) = rows.next()? {
+        let mut hash = Xxh3::new();
+        for column in 0..columns {
+            values::add(&mut hash, row.get_ref(column)?);
+        }
+        sum = sum.wrapping_add(hash.digest128());
+    }
+    Ok(sum)
+}
+
+/// Refuses new ids for rows that have come back under new ids before. Their old ids are still taken, so they look as they did then.
+pub(super) fn refuse_duplicates(db: &Connection, root: &Staged) -> Result<(), SourceError> {
+    let Staged { part, stage, table, key, .. } = root;
+    let others: Vec<_> = (0..part.columns.len()).filter(|at| !key.contains(at)).collect();
+    if !root.has_reused_ids() || others.is_empty() {
+        return Ok(());
+    }
+
+    let names: Vec<_> = others.iter().map(|at| part.columns[*at].clone()).collect();
+    let count = format!(
+        "SELECT count(*) FROM (SELECT {} FROM {stage} WHERE fate = {} \
+         INTERSECT SELECT {} FROM {table} WHERE _rowid_ > (SELECT max({}) FROM {stage}))",
+        cells(others.iter().copied()),
+        Fate::Differing as u8,
+        listed(&names),
+        cells(key.iter().copied())
+    );
+    match db.query_one(&count, [], |row| row.get::<_, i64>(0))? {
+        0 => Ok(()),
+        count => Err(SourceError::Refused(format!(
+            "{} has {count} of these rows under higher ids, so they have probably come back already. \
+             Leave them out with --where, or add --accept-duplicates if those are other rows",
+            part.table
+        ))),
+    }
 }
 
 fn shown(value: ValueRef<'_>) -> String {
@@ -86,15 +159,16 @@ fn words((count, first): &Difference) -> String {
     if *count > 1 { format!("{first} (and in {} more)", count - 1) } else { first.clone() }
 }
 
-/// Refuses missing rows that have not come back as they were. `before` is from [`count_rows`]. Returns what the user should know.
+/// Refuses missing rows that have not come back as they were, and triggers that have changed other rows. `before` is from
+/// [`other_rows`]. Returns what the user should know.
 pub(super) fn check(
     db: &Connection,
-    (all, tallies): (&[Staged], &[Tally]),
-    before: &[i64],
+    all: &[Staged],
+    before: &OtherRows,
     request: &RowRequest<'_>,
 ) -> Result<Vec<String>, SourceError> {
-    let (mut changed, mut notes, after) = (Vec::new(), Vec::new(), count_rows(db, all)?);
-    for (number, (staged @ Staged { part, .. }, tally)) in all.iter().zip(tallies).enumerate() {
+    let (mut changed, mut notes) = (Vec::new(), Vec::new());
+    for staged @ Staged { part, .. } in all {
         let (table, added) = (&part.table, differences(db, staged, Fate::Missing)?);
         let computed = Shape::of(db, table)?.map_or_default(|it| it.computed);
         let mut columns = added.keys().flatten().map(|it| &part.columns[*it]);
@@ -108,12 +182,6 @@ pub(super) fn check(
         // It is the job of a trigger to note the time of an update.
         let replaced = differences(db, staged, Fate::Replacing)?;
         notes.extend(replaced.values().map(|it| format!("after the triggers, {}", words(it))));
-        let further = after[number] - before[number] - tally.added.cast_signed();
-        notes.extend(
-            (further > 0 && !part.relinks).then(|| {
-                format!("rows that triggers add to {table}, beside the old rows: {further}")
-            }),
-        );
     }
     if !changed.is_empty() && !request.accepts_changes {
         return Err(SourceError::Refused(format!(
@@ -122,5 +190,19 @@ pub(super) fn check(
         )));
     }
     notes.extend(changed.iter().map(|it| format!("after the triggers, {it}")));
+
+    let mut after = other_rows(db, all, request.merge)?;
+    after.retain(|table, sum| before.get(table) != Some(sum));
+    if after.is_empty() {
+        return Ok(notes);
+    }
+    let tables = after.into_keys().collect::<Vec<_>>().join(", ");
+    if !request.accepts_changes {
+        return Err(SourceError::Refused(format!(
+            "triggers would also change other rows, of {tables}, and may so do something for the second time. \
+             Add --no-triggers if those rows are right as they are, or --accept-changes if the triggers must change them"
+        )));
+    }
+    notes.push(format!("triggers also change other rows, of {tables}"));
     Ok(notes)
 }
