@@ -837,7 +837,7 @@ export class Sandbox {
    */
   execute(statement: string, ...values: SqlParameter[]): number;
   /**
-   * Like `workflow` of a query.
+   * Like `workflow` of a query, but with the whole text of a failure.
    * @example
    * assert.equal(cinema.workflow('checkout/7')?.state, 'running');
    */

@@ -192,7 +192,7 @@ class Sandbox(Caller):
         self._order(finish={"effect": effect.id, "result": text, "error": error})
 
     def workflow(self, id: str) -> Workflow | None:
-        """Returns what `db.workflow` would return.
+        """Returns what `db.workflow` would return, but with the whole text of a failure.
 
         ```python
         found = cinema.workflow("checkout/7")

@@ -224,6 +224,9 @@ pub(crate) fn main(arguments: &[OsString]) -> ExitCode {
         };
         return fail(&usage(format!("write the command first: outrigger {own}{rest}")));
     }
+    if let Err(error) = deploy::remote::require_named_cluster(arguments) {
+        return fail(&error);
+    }
     if is_option || is_client_command(verb) {
         variables::warn_of_misspelt(definition);
         return match with_cluster(arguments) {

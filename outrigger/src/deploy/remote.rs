@@ -10,6 +10,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use clap::Parser;
 use protocol::client::log::Moment;
+use protocol::settings::environment;
 
 use super::messages::Remote;
 use super::settings::{FILE, Listed, Settings};
@@ -21,6 +22,8 @@ use crate::os::output::eprint_line;
 pub(super) const FLAG: &str = "--remote";
 /// Commands of `outrigger` itself that read and write no file of this machine.
 const OWN_COMMANDS: [&str; 3] = ["logs", "ps", "purge"];
+/// Commands of `raft-client` whose success at the wrong cluster would let harm go on in production.
+const EMERGENCY_COMMANDS: [&str; 5] = ["pause", "resume", "rollback", "revoke", "drop"];
 /// A command may have been applied.
 const UNKNOWN: u8 = 3;
 /// The host prints it after its login scripts.
@@ -92,6 +95,44 @@ pub(crate) fn find(arguments: &[OsString]) -> Option<(PathBuf, Vec<OsString>)> {
     let is_value = raft_client::command::matches(arguments).is_ok();
     let is_flag = !is_value || file.exists() && (at == 2 || at == arguments.len() - 1);
     is_flag.then(|| (file, [&arguments[..at], &arguments[at + 1..]].concat()))
+}
+
+/// In the directory of a deployed project, refuses a command for an emergency that names no cluster, because it would
+/// report its success at `outrigger dev`.
+pub(crate) fn require_named_cluster(arguments: &[OsString]) -> Result<()> {
+    let Some(verb) = emergency_without_cluster(arguments).filter(|_| is_deployed(FILE.as_ref()))
+    else {
+        return Ok(());
+    };
+    Err(usage(format!(
+        "nothing was sent, because this project is deployed, and `{verb}` names no cluster. Add {FLAG} for the hosts \
+         of {FILE}, or --data DIR for a cluster on this machine"
+    )))
+}
+
+/// Returns the name of the command.
+fn emergency_without_cluster(arguments: &[OsString]) -> Option<String> {
+    let has_flag = |flags: &[&str]| {
+        let mut words = arguments.iter().filter_map(|word| word.to_str()?.split('=').next());
+        words.any(|word| flags.contains(&word))
+    };
+    if has_flag(&["--data", "--endpoints", "--endpoints-file", "--help", "-h"]) {
+        return None;
+    } else if arguments.get(1)? == "purge" {
+        // It takes no endpoints from the environment.
+        return Some("purge".to_owned());
+    }
+
+    let variables = ["OUTRIGGER_ENDPOINTS", "OUTRIGGER_ENDPOINTS_FILE"];
+    let has_variable = variables.into_iter().any(|name| environment::value(name).is_some());
+    let given = raft_client::command::matches(arguments).ok().filter(|_| !has_variable)?;
+    given.subcommand_name().filter(|verb| EMERGENCY_COMMANDS.contains(verb)).map(str::to_owned)
+}
+
+/// The first deployment writes `cluster`. A mistake in another setting must not hide it, so they are not checked.
+fn is_deployed(file: &Path) -> bool {
+    let text = std::fs::read_to_string(file).unwrap_or_default();
+    text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| key.trim() == "cluster")
 }
 
 /// `is_of_client`: it is a command of `raft-client`.
@@ -244,6 +285,42 @@ mod tests {
         let flags = |words: &str| Logs::parse_from(words.split(' ')).for_journal().join(" ");
         assert_eq!(flags("logs"), "--lines=10");
         assert_eq!(flags("logs --since 1970-01-01T00:01:00Z"), "--no-tail --since=@60");
+    }
+
+    #[test]
+    fn command_for_an_emergency_must_name_its_cluster_in_a_deployed_project() {
+        let verb = |words: &str| {
+            let words: Vec<_> = words.split(' ').map(OsString::from).collect();
+            emergency_without_cluster(&words)
+        };
+        for words in [
+            "o pause --effects",
+            "o --output=json rollback",
+            "o revoke ann",
+            "o resume pay",
+            "o purge",
+        ] {
+            assert!(verb(words).is_some_and(|verb| words.contains(&verb)), "{words}");
+        }
+        for words in [
+            "o status",
+            "o put pause 1",
+            "o --data d rollback",
+            "o pause a --endpoints=a:1",
+            "o purge -h",
+        ] {
+            assert_eq!(verb(words), None, "{words}");
+        }
+
+        let project = tempfile::tempdir().unwrap();
+        let file = project.path().join(FILE);
+        assert!(!is_deployed(&file));
+        for (settings, expected) in
+            [("hosts = []\n# cluster = 1", false), ("hosts = []\ncluster = \"7f\"", true)]
+        {
+            std::fs::write(&file, settings).unwrap();
+            assert_eq!(is_deployed(&file), expected, "{settings}");
+        }
     }
 
     #[test]

@@ -29,8 +29,21 @@ fn slow_backups_with_a_token_are_tried_and_pruned_and_missed_when_they_stay_away
     fs::write(format!("{directory}/mine.backup"), "").unwrap();
     let words =
         ["save", &directory, "--every=1s", "--keep=2", "--name=far", "--endpoints", &endpoint];
+    for more in [&[][..], &["--archive"]] {
+        let short = [
+            "save",
+            &directory,
+            "--every=2h",
+            "--endpoints",
+            &endpoint,
+            "--token",
+            &token("admin"),
+        ];
+        fail(&[&short[..], more].concat(), "--ttl-s");
+    }
+    let lasting = cluster.control(&["token", "admin", "--ttl-s=100000"]);
     let mut schedule = outrigger();
-    schedule.args(words).env("OUTRIGGER_TOKEN", token("admin"));
+    schedule.args(words).env("OUTRIGGER_TOKEN", lasting.trim());
     let mut schedule = schedule.stdout(Stdio::piped()).spawn().unwrap();
     let lines: Vec<_> = BufReader::new(schedule.stdout.take().unwrap()).lines().take(4).collect();
     schedule.kill().unwrap();

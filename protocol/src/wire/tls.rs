@@ -93,6 +93,11 @@ impl Credentials {
         Self { connector, token: Some(Arc::new(token.clone())) }
     }
 
+    /// Returns how long the token is still valid. `None` for a cluster key, which does not expire.
+    pub fn time_left(&self) -> Option<Duration> {
+        self.token.as_deref().map(Token::time_left)
+    }
+
     pub(super) async fn connect(&self, stream: TcpStream) -> io::Result<Io> {
         let name = self.token.as_ref().map(|token| token.cluster().server_name());
         let name = ServerName::try_from(name.unwrap_or("outrigger".into())).expect("a valid name");

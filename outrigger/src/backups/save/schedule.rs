@@ -29,11 +29,28 @@ pub(super) fn name_of_now() -> String {
     format!("outrigger-{}.backup", time.replace(':', ""))
 }
 
+/// Refuses a token such as the default one, with which the backups would end within a day, when nobody watches any more.
+pub(super) fn require_lasting_token(save: &Save) -> Result<()> {
+    // The first backup reports why a cluster is not found.
+    let time_left = save.source.find().ok().and_then(|source| source.credentials()?.time_left());
+    let Some(time_left) = time_left.filter(|time| *time < Duration::from_hours(24)) else {
+        return Ok(());
+    };
+    Err(usage(format!(
+        "the token has only {} left, and then the backups would end. Make one that lasts longer than a day: \
+         outrigger token admin --name backups --ttl-s 31536000",
+        humantime::format_duration(time_left)
+    )))
+}
+
 /// Returns only if `every` is zero, or if the first backup fails: that is probably a mistake.
 pub(super) fn run(save: &Save, every: Duration) -> Result<ExitCode> {
     if !save.source.names_a_cluster() {
         // Any cluster that is started here later could be found in its place.
         return Err(usage("--every needs --data DIR or --endpoints LIST"));
+    }
+    if !every.is_zero() {
+        require_lasting_token(save)?;
     }
     let directory = save.file.as_deref();
     if save.is_for_bucket() {

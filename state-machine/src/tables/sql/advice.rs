@@ -1,12 +1,14 @@
 //! Says what to write in place of SQL from other databases.
 //!
 //! Most of it is an error, whose text gets the advice. What SQLite takes in silence, and gives another
-//! meaning, is refused in a new migration. Elsewhere it is a warning, because an entry must keep its result.
+//! meaning, is refused in a new migration, and a cast also in a new statement. At older levels it is a warning, because an entry
+//! must keep its result.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use protocol::machine::failure::one_line;
+use rusqlite::types::Value;
 
 use super::amounts::traps_in;
 use super::tokens::{Kind, Token, code, has_word, statements};
@@ -159,11 +161,40 @@ pub(crate) fn told() -> Vec<String> {
     locked(&TOLD).iter().cloned().collect()
 }
 
+/// Returns no tokens for most statements without a cast, and is quick at that.
+fn tokens_with_casts(statement: &str) -> Vec<Token<'_>> {
+    let may_cast = statement.contains("::") || has_word(statement, "cast");
+    if may_cast { code(statement).collect() } else { Vec::new() }
+}
+
+/// Whether the value of the cast at the beginning of these tokens has the wanted type already.
+fn changes_nothing(cast: &[Token<'_>], values: &[Value]) -> bool {
+    let [parameter, _, kind, rest @ ..] = cast else { return false };
+    let Some(number) = parameter.text.strip_prefix('$') else {
+        return begins_with(cast, "CAST ( NULL AS")
+            || begins_with(cast, "CAST ( 0|1|TRUE|FALSE AS BOOL|BOOLEAN )");
+    };
+
+    let value = number.parse::<usize>().ok().and_then(|number| values.get(number.checked_sub(1)?));
+    let is_of_kind = match value {
+        Some(Value::Null) => true,
+        Some(Value::Integer(_)) => fits(kind, ":INT|:INTEGER|:BIGINT|:SMALLINT|:INT4|:INT8"),
+        Some(Value::Text(_)) => fits(kind, ":TEXT|:VARCHAR"),
+        Some(Value::Real(_) | Value::Blob(_)) | None => false,
+    };
+    // A length, an array or a second cast would change it.
+    is_of_kind && !rest.first().is_some_and(|next| next.text.starts_with(['(', '[', ':']))
+}
+
+/// Returns why a statement with these values could give a wrong result.
+pub(super) fn wrong_cast(statement: &str, values: &[Value]) -> Option<&'static str> {
+    let all = tokens_with_casts(statement);
+    tails(&all)
+        .find_map(|tokens| in_expression(tokens).filter(|_| !changes_nothing(tokens, values)))
+}
+
 pub(super) fn warn_of_statement(statement: &str) {
-    if !statement.contains("::") && !has_word(statement, "cast") {
-        return;
-    }
-    let all: Vec<_> = code(statement).collect();
+    let all = tokens_with_casts(statement);
     for habit in tails(&all).filter_map(in_expression) {
         warn_once(&format!("in a statement of the program, {habit}"));
     }

@@ -490,6 +490,13 @@ impl Sql {
             return Ok(NO_ROWS.into());
         }
 
+        // Logged writes are repeated by `execute`, so they keep their casts.
+        if self.semantics_in(mode).refuses_wrong_casts
+            && let Some(why) = advice::wrong_cast(text, &values)
+        {
+            return Err(rejected(why));
+        }
+
         let pairs = given.iter().zip(&values);
         let has_decimal = pairs.clone().any(|(json, value)| values::is_decimal(json, value));
         let describe = |(json, value): (&&RawValue, _)| {

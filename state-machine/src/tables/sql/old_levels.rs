@@ -57,6 +57,9 @@ pub(crate) struct Semantics {
     /// New migrations are refused for a loss, or for a view or a trigger that does not work. Only the leader checks that, and
     /// a refusal writes nothing, so it need not wait for the nodes of 0.1.22.
     pub(crate) refuses_damage: bool,
+
+    /// A statement is refused for a cast that means something else in SQLite than in other databases.
+    pub(crate) refuses_wrong_casts: bool,
 }
 
 impl Semantics {
@@ -87,6 +90,8 @@ impl Semantics {
             refuses_traps: level >= 14,
             checks_only_changed_tables: level >= 14,
             refuses_damage: level >= 14,
+
+            refuses_wrong_casts: level >= 15,
         }
     }
 }

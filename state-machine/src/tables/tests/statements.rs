@@ -37,7 +37,7 @@ fn parameter_gets_the_value_with_its_number() {
         ("?2, $1", &[1, 2], "[2,1]", "number of values"),
         ("$2, ?", &[1, 2], "number of values", "[1,2]"),
         ("$1, :1", &[1], "[1,1]", "number of values"),
-        ("$2::numeric(9,2), $1::int, $1", &[1, 2], "[2,1,1]", "number of values"),
+        ("$2::bigint, $1::int, $1", &[1, 2], "[2,1,1]", "number of values"),
         ("$2::int, $1::int", &[1, 2], "[2,1]", "[1,2]"),
         ("$2, $1", &[1], "number of values", "number of values"),
         ("$1, $0", &[1, 2], "between ?1 and", "[1,2]"),
@@ -57,6 +57,32 @@ fn parameter_gets_the_value_with_its_number() {
         let old_answer = old.run(asks.clone());
         assert!(old_answer.contains(before), "{list} in an old entry: {old_answer}");
         assert_eq!(old.query(&call(asks)), answer, "a query has no old rules");
+    }
+}
+
+#[test]
+fn cast_that_can_give_a_wrong_value_is_refused_from_level_15_on() {
+    let (mut node, mut old) = (Node::new(), Node::at_old_level(14));
+    for (cast, values, is_refused) in [
+        ("CAST('2026-05-04 10:00' AS DATE)", json!([]), true),
+        ("cast(('true') as boolean)", json!([]), true),
+        ("CAST(? AS UUID)", json!(["7f3a-11"]), true),
+        ("$1::int > 10", json!(["9"]), true),
+        ("$1::int", json!([1.5]), true),
+        ("$1::varchar(2)", json!(["abc"]), true),
+        ("$1::int::text", json!([9]), true),
+        ("$2::text, $1::int", json!(["9", 9]), true),
+        ("$2::text, $1::int", json!([9, "9"]), false),
+        ("$1::date", json!([null]), false),
+        ("CAST(1 AS BOOLEAN), CAST(NULL AS DATE), CAST('7' AS INTEGER)", json!([]), false),
+        ("'CAST(1 AS DATE) $1::int'", json!([]), false),
+    ] {
+        let asks = json!([{"sql": format!("SELECT {cast}"), "values": values}]);
+        for answer in [node.run(asks.clone()), node.query(&call(asks.clone()))] {
+            assert_eq!(answer.contains(". Write "), is_refused, "{cast}: {answer}");
+            assert_eq!(answer.starts_with("[["), !is_refused, "{cast}: {answer}");
+        }
+        assert!(old.run(asks).starts_with("[["), "{cast}");
     }
 }
 

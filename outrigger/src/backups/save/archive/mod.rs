@@ -101,6 +101,7 @@ pub(super) fn run(save: &Arc<Save>) -> Result<ExitCode> {
         // Any cluster that is started here later could be found in its place.
         return Err(usage("--archive needs --data DIR or --endpoints LIST"));
     }
+    super::schedule::require_lasting_token(save)?;
     let Err(error) = keep(save);
     // Without a name, it is more likely a first attempt than a service that nobody watches.
     if save.of_node {

@@ -115,10 +115,7 @@ fn cast_to_an_integer_cuts_what_a_decimal_function_has_made() {
         for (statement, expected) in [
             ("SELECT CAST(coalesce(decimal_sum(balance), 0) AS INTEGER) FROM a", "2588"),
             ("SELECT CAST((SELECT decimal_sum(balance) FROM a) AS INTEGER)", "2588"),
-            (
-                "SELECT CAST(decimal_price AS INTEGER), CAST(decimal_price AS BOOLEAN) FROM b",
-                "1,0.6",
-            ),
+            ("SELECT CAST(decimal_price AS INTEGER) FROM b", "1"),
         ] {
             assert_eq!(rows(sql, statement), expected, "{statement}");
         }
