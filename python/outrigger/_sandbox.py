@@ -22,6 +22,7 @@ from ._functions.refusals import refusal
 from ._functions.transaction import EPOCH, MILLISECOND, Reader, Transaction, Workflow
 from ._program.app import App
 from ._program.conversation import Request, read_request, send
+from ._program.zone import in_utc
 from ._values import carrier
 from ._values.arguments import encode
 from ._values.sql import rules_of
@@ -254,8 +255,9 @@ class Sandbox(Caller):
         raised, requests, answers = list[Exception](), self._node.stdout, self._node.stdin
         assert requests and answers
         send(answers, order)
-        while (request := read_request(requests.readline())).done is None:
-            (new_app or self._app)._run(request, requests, answers, report)
+        with in_utc():
+            while (request := read_request(requests.readline())).done is None:
+                (new_app or self._app)._run(request, requests, answers, report)
         done, known = request.done, {it["id"] for it in self._last.get("failed", ())}
         problems = [it["error"] for it in done.get("failed", ()) if it["id"] not in known]
         if "error" in done and new_app:  # The node's text names the workflow.

@@ -23,6 +23,8 @@ module.exports = {
   types: load('node:util/types', () => require('node:util/types')),
   url: load('node:url', () => require('node:url')),
   util: load('node:util', () => require('node:util')),
+  // Clients do not need it, and it takes milliseconds to load.
+  loadV8: () => load('node:v8', () => require('node:v8')),
   // Node.js can be built without this module, and then it throws.
   loadInspector: () => load('node:inspector', () => require('node:inspector')),
 };

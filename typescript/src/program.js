@@ -5,6 +5,7 @@ const { writeAttributes, writeForClient } = require('./attributes.js');
 const { NotFound, Refused, isByAuthor, messageOf, safeText, toReason } = require('./errors.js');
 const { parse } = require('./json.js');
 const { HIGHEST, checkLevel, isOldEntry, namesAuthor, runsOnce } = require('./levels.js');
+const { Promises } = require('./promises.js');
 const { Replay } = require('./replay.js');
 const { surveyWorkflow } = require('./source.js');
 const { Reader, Transaction } = require('./tables.js');
@@ -45,6 +46,8 @@ class Program {
   messages = new Map();
   /** Whether the node is of release 0.1.22 or earlier. */
   hasOlderNode = false;
+  /** Whether the answer to a run may come in a later turn of the event loop. In a sandbox, it may not. */
+  canWait = false;
   /** Whether the present request applies an entry by the rules of release 0.1.12; see levels.js. */
   isOldEntry = false;
   /** False for an old entry, and for a workflow that began without the edition. Their values are converted, and not refused. */
@@ -155,12 +158,16 @@ class Program {
   run(run, pipe, report, notice) {
     this.enter(run, isOldEntry(run));
     let hasEnded = false;
+    const promises = new Promises(run.name);
     /** @param {string} members */
     const send = (members) => pipe.send(`{"id":${run.id ?? 0},${members}}`);
     /** @type {import('./tables.js').Ask} */
     const ask = (json, read = JSON.parse) => {
-      if (hasEnded)
-        throw new TypeError(`${run.name} has ended, and so has its access to the tables`);
+      if (hasEnded) {
+        const error = new TypeError(`${run.name} has ended, and so has its access to the tables`);
+        promises.blame(error); // Even if the helper catches it, only half of its work is done.
+        throw error;
+      }
       send(`"ask":${json}`);
       return read(pipe.receive());
     };
@@ -169,16 +176,13 @@ class Program {
     const noteTime = () => {
       isTimeless = false;
     };
-    let end;
-    try {
-      checkLevel(run, this);
-      const value =
-        run.kind === 'workflow'
-          ? new Replay(this.find(run.name, 'workflow'), run.workflow, notice).run(run.args)
-          : this.#call(run, ask, noteTime);
-      for (const it of run.proof?.messages ?? []) this.#checkKept(run.name, it);
-      end = `"value":${value}`;
-    } catch (thrown) {
+    /** @param {string} end */
+    const finish = (end) => {
+      hasEnded = true;
+      send(isTimeless ? `${end},"timeless":true` : end);
+    };
+    /** @param {unknown} thrown */
+    const fail = (thrown) => {
       let [error, data] = [thrown, ''];
       try {
         if (run.kind === 'step' && error instanceof Refused) data = writeAttributes(error, this);
@@ -187,23 +191,34 @@ class Program {
       } catch (problem) {
         error = problem;
       }
-      const isTrouble = runsOnce(run) && TROUBLES.includes(codeOf(error));
       if (isRefusal(run, error)) {
         notice?.(error);
         const by_author = run.work && namesAuthor(run) ? isByAuthor(error) : undefined;
         const kind = error.constructor.name;
-        end = membersOf({ refused: toReason(messageOf(error)), kind, by_author }) + data;
-      } else {
-        isTimeless = false;
-        end = membersOf({
-          error: toReason(report(error)),
-          traceback: tracebackOf(error),
-          kind: isTrouble ? 'machine' : undefined,
-        });
+        return finish(membersOf({ refused: toReason(messageOf(error)), kind, by_author }) + data);
       }
+      isTimeless = false;
+      const kind = runsOnce(run) && TROUBLES.includes(codeOf(error)) ? 'machine' : undefined;
+      finish(membersOf({ error: toReason(report(error)), traceback: tracebackOf(error), kind }));
+    };
+
+    let value;
+    try {
+      checkLevel(run, this);
+      const call = () => this.#call(run, ask, noteTime);
+      if (run.kind === 'workflow')
+        value = new Replay(this.find(run.name, 'workflow'), run.workflow, notice).run(run.args);
+      else value = this.isOldEntry ? call() : promises.collect(call);
+      for (const it of run.proof?.messages ?? []) this.#checkKept(run.name, it);
+      if (!this.canWait) promises.checkAtOnce();
+    } catch (thrown) {
+      return fail(thrown);
     }
+
+    const end = `"value":${value}`;
+    if (!this.canWait || promises.isEmpty) return finish(end);
     hasEnded = true;
-    send(isTimeless ? `${end},"timeless":true` : end);
+    promises.afterTurn((mistake) => (mistake ? fail(mistake) : finish(end)));
   }
 
   /** Throws unless a later step could receive this message whole. @param {string} workflow @param {{ name: string, value: unknown }} message */

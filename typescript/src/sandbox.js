@@ -13,6 +13,7 @@ const { checkOptions } = require('./options.js');
 const { Pipe } = require('./pipe.js');
 const { checkReply, checkWorkflowId, toStatus } = require('./tables.js');
 const { fromSql, statement, toMs } = require('./values.js');
+const { useUtc } = require('./zone.js');
 
 /** The node's advice for a statement that writes. It is meant for the command `outrigger sql`. */
 const ADVICE_FOR_OPERATORS = 'An admin can allow that with --write';
@@ -152,8 +153,13 @@ class Sandbox {
     };
     pipe.send(stringify(order, 'the order for the sandbox'));
     let message = parse(pipe.receive());
-    for (; !message.done; message = parse(pipe.receive()))
-      program.run(message, pipe, report, notice);
+    const restoreZone = useUtc();
+    try {
+      for (; !message.done; message = parse(pipe.receive()))
+        program.run(message, pipe, report, notice);
+    } finally {
+      restoreZone();
+    }
 
     const { done } = message;
     const known = new Set(this.#last.failed.map(({ id }) => id));

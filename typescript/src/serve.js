@@ -10,6 +10,7 @@ const { runsOnce } = require('./levels.js');
 const { Pipe } = require('./pipe.js');
 const { EDITION, SHORTAGES, codeOf } = require('./program.js');
 const { Tracebacks, logStray } = require('./tracebacks.js');
+const { useUtc } = require('./zone.js');
 
 const OLDER_NODE =
   'this package is newer than the node, which would change the rules of its tables without a check. ' +
@@ -21,6 +22,8 @@ function serve(name, program) {
     console.error(`Start this program with: outrigger dev -- node ${process.argv[1]}`);
     process.exit(1);
   }
+  useUtc();
+  program.canWait = true;
   const pipe = new Pipe(0, takeOverOutput());
   const tracebacks = new Tracebacks();
 
@@ -78,7 +81,8 @@ function serve(name, program) {
       crash(error);
     }
   });
-  process.stdin.on('end', () => process.exit());
+  // The last answer can still wait for its turn.
+  process.stdin.on('end', () => setImmediate(() => process.exit()));
 }
 
 /** Until the first request, such an error ends the program, so that a version that cannot start is noticed. @param {string} event */

@@ -265,6 +265,31 @@ test('time without a zone is read as UTC, wherever the node is', async (t) => {
   assert.equal(await project.sh('TZ=XXX-14 node main.js'), '[86400000,1000,7]\n');
 });
 
+test('local time is UTC unless TZ names a zone, and a test keeps its own', async (t) => {
+  const project = new Project(t);
+  project.install('.');
+  project.write({
+    request: `${JSON.stringify({ op: 'run', kind: 'query', name: 'zone', args: {} })}\n`,
+    'main.js': `const { App, Sandbox } = require('outrigger');
+      const app = new App('test', { migrations: {} });
+      const zone = app.query('zone', () => \`\${process.env.TZ} \${new Date(0).getHours()}\`);
+      if (process.argv[2]) {
+        const box = new Sandbox(app);
+        console.log(box.query(zone), process.env.TZ);
+        box.close();
+      } else app.run();`,
+  });
+  const both = 'node main.js <request; node main.js test';
+  assert.equal(
+    await project.sh(`unset TZ; ${both}`),
+    '{"id":0,"value":"UTC 0","timeless":true}\nUTC 0 undefined\n',
+  );
+  assert.match(
+    await project.sh(`export TZ=Asia/Tokyo; ${both}`),
+    /"Asia.Tokyo 9".*\nAsia.Tokyo 9 Asia.Tokyo\n/,
+  );
+});
+
 test('inspect says whether waiting work could begin, and begins none', async (t) => {
   const project = new Project(t);
   project.install('.');

@@ -88,15 +88,83 @@ test('traceback has the frames and causes of the program, and not those that cal
     );
 });
 
+test('function fails if its async helper does, and not for a harmless promise', async (t) => {
+  const project = new Project(t);
+  project.install('.');
+  const failing = [
+    'check()',
+    '[1, 2].forEach(check)',
+    'Promise.all([1, 2].map(check))',
+    '(async () => { await null; await check(); })()',
+    '(async () => { await null; tx.sql("DELETE FROM t"); })().catch(() => {})',
+  ];
+  const harmless = [
+    '(async () => { await null; })()',
+    'check().catch(() => {})',
+    'new Promise(() => {})',
+  ];
+  const requests = [
+    ...failing.map((code) => ({ kind: 'command', code, fails: true })),
+    ...['query', 'timer', 'step'].map((kind) => ({ kind, code: failing[3], fails: true })),
+    ...harmless.map((code) => ({ kind: 'command', code, fails: false })),
+    { kind: 'command', code: 'check()', level: 8, fails: false },
+  ].map(({ kind, code, level = 15, fails }, id) => {
+    const name = kind === 'query' ? 'look' : 'act';
+    return { op: 'run', id, kind, name, args: { code }, level, fails };
+  });
+  project.write({
+    requests: requests.map((request) => `${JSON.stringify(request)}\n`).join(''),
+    'main.js': `const { App, Refused } = require('outrigger');
+      const app = new App('test', { migrations: {} });
+      const check = async () => { throw new Refused('not enough'); };
+      app.command('act', (tx, { code }) => void eval(code));
+      app.query('look', (tx, { code }) => void eval(code));
+      app.run();`,
+  });
+
+  const lines = (await project.sh('cat requests | node main.js 2>log')).trim().split('\n');
+  assert.equal(lines.length, requests.length);
+  for (const { id, error = '' } of lines.map((line) => JSON.parse(line))) {
+    const advice = /remove their async and await.* has failed: .*(not enough|has ended)/;
+    assert.match(error, requests[id].fails ? advice : /^$/, requests[id].args.code);
+  }
+});
+
+test('command whose async helper has failed writes nothing in a sandbox', (t) => {
+  const app = new App('test', { migrations: { 1: 'CREATE TABLE t (v)' } });
+  const check = async () => {
+    throw new Refused('not enough');
+  };
+  const helpers = {
+    refusing: () => [helpers.logging(), check(), helpers.logging()],
+    half: (tx) => ['t', 'nowhere'].forEach(async (table) => tx.sql(`DELETE FROM ${table}`)),
+    logging: async () => await new Promise(() => {}),
+    caught: () => check().catch(() => {}),
+    passedOn: () => (async () => check())().catch(() => {}),
+  };
+  const pay = app.command('pay', (tx, { helper }) => {
+    tx.sql('INSERT INTO t VALUES (?)', helper);
+    helpers[helper](tx);
+  });
+  const box = new Sandbox(app);
+  t.after(() => box.close());
+
+  for (const helper of ['logging', 'caught', 'passedOn']) box.call(pay, { helper });
+  assert.throws(() => box.call(pay, { helper: 'refusing' }), /TypeError: pay cannot .*not enough/);
+  assert.throws(() => box.call(pay, { helper: 'half' }), /pay cannot await .*no such table/);
+  assert.deepEqual(box.sql('SELECT v FROM t'), [['logging'], ['caught'], ['passedOn']]);
+});
+
 test('what outlives its function is logged, and reaches no other function', async (t) => {
   const project = new Project(t);
   project.install('.');
   project.write({
     'main.js': `const app = new (require('outrigger').App)('test', { migrations: {} });
-      const late = async (name) => { await null; throw new Error('late in ' + name); };
-      app.command('command', () => void late('command'));
-      app.query('query', () => void Promise.reject(new Error('late in query')));
-      app.timer('timer', (tx) => void Promise.resolve().then(() => tx.sql('DELETE FROM t')));
+      const { once } = require('node:events');
+      const late = (then) => void once(process, 'SIGUSR2').then(then);
+      app.command('command', () => late(() => { throw new Error('late in command'); }));
+      app.query('query', () => late(() => { throw new Error('late in query'); }));
+      app.timer('timer', (tx) => late(() => tx.sql('DELETE FROM t')));
       app.command('callback', (tx) => void setTimeout(() => tx.sql('DELETE FROM t')));
       app.workflow('workflow', function* () { Promise.reject(new Error('late in workflow')); });
       app.command('returned', () => Promise.reject(new Error('late in returned')));
@@ -116,6 +184,7 @@ test('what outlives its function is logged, and reaches no other function', asyn
   for (const name of ['command', 'query', 'timer', 'callback', 'workflow', 'returned']) {
     const kind = ['callback', 'returned'].includes(name) ? 'command' : name;
     assert.ok((name === 'returned' ? 'error' : 'value') in (await run(kind, name)), name);
+    if (name === kind && kind !== 'workflow') child.kill('SIGUSR2');
     const stack = RegExp(`(late in ${name}|${name} has ended.*)(\n    at .*)*main\\.js:\\d`);
     await until(`the stack of ${name}`, () => stack.test(log));
     assert.deepEqual(await run('command', 'sound'), { id: 0, value: 7 });

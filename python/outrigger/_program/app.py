@@ -46,6 +46,8 @@ from .conversation import (
     tracebacks,
 )
 from .effects import Attempt, ManyEffects, RunningEffect, failure, fresh_context, limits, success
+from .unawaited import run_without_unawaited
+from .zone import use_utc
 
 # pyright: reportPrivateUsage=false
 
@@ -300,6 +302,7 @@ class App:
         if sys.stdin.isatty():
             sys.exit(f"Start this program with: outrigger dev -- python3 {sys.argv[0]}")
         reading, writing = _take_over_process()
+        use_utc()
         if sys.breakpointhook is sys.__breakpointhook__ and not os.environ.get("PYTHONBREAKPOINT"):
             sys.breakpointhook = _pass_breakpoint
         requests, answers = os.fdopen(reading, "rb"), os.fdopen(writing, "wb")
@@ -364,7 +367,11 @@ class App:
 
     def _run(self, request: Request, requests: IO[bytes], answers: IO[bytes], report: Report) -> None:
         run = Conversation(request, requests, answers, report)
-        run.finish(lambda: self._call(request, run.asks, run.note_time))
+        call = functools.partial(self._call, request, run.asks, run.note_time)
+        # A workflow has its own traps, and an old entry must end as it did at first.
+        if request.kind != "workflow" and not levels.runs_on_each_copy(request.kind, request.level):
+            call = functools.partial(run_without_unawaited, request.name, call)
+        run.finish(call)
 
     def _call(self, request: Request, ask: Asks | Callable[[dict[str, Any]], Any],
               note_time: Callable[[], None] = lambda: None) -> bytes:
