@@ -44,7 +44,9 @@ KINDS = {
     "differences": Kind(('VALUES (?)", text', 'VALUES (?)", text.upper()'), "does other things"),
     "rolled back": Kind(("import uuid", "import uuid, time"), "was rolled back"),
     "trigger": Kind((SECOND, f'{SECOND}, "3": "{TRIGGER}"'), "txt", can_be_forced=False),
-    "loss": Kind((SECOND, f'{SECOND}, "3": "{LOSS}"'), "outrigger: drops notes", can_be_forced=False),
+    "loss": Kind(
+        (SECOND, f'{SECOND}, "3": "{LOSS}"'), "outrigger: drops notes", can_be_forced=False
+    ),
 }
 
 
@@ -78,7 +80,9 @@ def site(tmp_path: Path) -> Iterator[Site]:
     with contextlib.ExitStack() as stack:
         it = Site(tmp_path, harness.reserve_ports(stack))
         it.address = f"127.0.0.1:{it.port + 3}"
-        stack.callback(subprocess.run, ["outrigger", "stop", f"--data={tmp_path / 'data'}"], check=False)
+        stack.callback(
+            subprocess.run, ["outrigger", "stop", f"--data={tmp_path / 'data'}"], check=False
+        )
         it.write(*BASE)
         it.start(code=0)
         it.call("note", text="a")
@@ -144,7 +148,13 @@ def test_probe_forces_only_the_named_version_and_only_once(site: Site) -> None:
     site.keeps_its_version()
 
     def probe(named: str) -> int:
-        words = ["outrigger", f"--data={site.folder / 'data'}", "upgrade", "--check", f"--force={named}"]
+        words = [
+            "outrigger",
+            f"--data={site.folder / 'data'}",
+            "upgrade",
+            "--check",
+            f"--force={named}",
+        ]
         return subprocess.run(words, check=False).returncode
 
     assert "--force=VERSION" in site.outrigger("upgrade", "--check", "--force", code=2)

@@ -209,6 +209,7 @@ impl Upgrade {
         }
         if self.dry_run {
             new_release::check_edition(&found.description).await?;
+            new_release::check_client_auth(&found.description).await?;
             print("Without --dry-run, the nodes are restarted one after the other.\n");
             return Ok(());
         }
