@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use protocol::level::FLOOR;
+use protocol::level::{FLOOR, KNOWN};
 use serde_json::Value;
 
 use crate::harness::cluster::Cluster;
@@ -44,6 +44,11 @@ fn launch(cluster: &mut Cluster, node: usize, program: &Path) {
 async fn form(programs: [&Path; 3]) -> Cluster {
     let mut cluster = Cluster::with(&[]).that_may_crash();
     for (node, program) in (1..).zip(programs) {
+        // Alone, a first node of this release would rise to a level that the earlier one does not know.
+        if node == 1 && program == present() {
+            fs::create_dir_all(cluster.directory(node)).unwrap();
+            fs::write(hold(&cluster, node), "").unwrap();
+        }
         launch(&mut cluster, node, program);
         cluster.node(node).start_all().await;
     }
@@ -112,7 +117,7 @@ async fn node_of_0_1_21_and_a_new_one_exchange_no_entries() {
     assert!(logged(2).contains("fresh") && !logged(1).contains("fresh"), "{}", logged(2));
 
     restart(&mut cluster, &[1], &present()).await;
-    until_level(&cluster, &[1], FLOOR);
+    until_level(&cluster, &[1], KNOWN);
     for key in ["old", "fresh"] {
         assert_eq!(cluster.succeed(1, &["get", key]).trim(), "v");
     }
