@@ -234,11 +234,17 @@ impl Foreground {
     /// Returns the name of the leader.
     async fn wait_until_ready(&mut self, limit: Duration) -> Result<String> {
         let (mut readiness, started) = (Readiness::new(), Instant::now());
-        let mut switch = FirstSwitch::default();
+        let (mut switch, mut has_migrated) = (FirstSwitch::default(), false);
         loop {
             self.found.ask(&Request::Describe)?;
             let state = readiness.look(&self.found.description).await;
             let reason = match switch.look(&self.found.description, state).await? {
+                // The migrations can fail only now, so the nodes need another look after them.
+                State::Ready { .. } if !has_migrated => {
+                    self.wait_for_migrations().await;
+                    has_migrated = true;
+                    continue;
+                }
                 State::Ready { leader } => {
                     match switch.unused_files {
                         // The tests of a script would pass against other code than the files have.
@@ -246,7 +252,6 @@ impl Foreground {
                         Some(why) => print(&format!("warning: {why}\n")),
                         None => {}
                     }
-                    self.wait_for_migrations().await;
                     return Ok(leader);
                 }
                 State::Starting(reason) => reason,

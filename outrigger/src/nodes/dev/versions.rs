@@ -88,6 +88,7 @@ impl FirstSwitch {
             Some(reason.trim_end())
         });
         let cause = refusal.map(VersionRefusal::of);
+        self.unused_files = None;
         self.needs_operator = match &state {
             State::Stuck(failure) => Some(failure.clone()),
             State::Ready { .. } | State::Starting(_) | State::Failed(_) => {
@@ -170,7 +171,7 @@ impl FirstSwitch {
                  {version}. To switch: {} upgrade",
                 invoked_as()
             ));
-        } else if self.is_announced {
+        } else if std::mem::take(&mut self.is_announced) {
             print(&format!(
                 "The cluster runs version {version}. Old commands keep their answers.\n"
             ));
