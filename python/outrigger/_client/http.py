@@ -36,8 +36,8 @@ class Client:
     """Sends commands and queries to a cluster, through the HTTP port of any node.
 
     `endpoints` is a list, or one text with commas. An endpoint is the `host:port` of a node, or a
-    URL. Always name a proxy by its URL, such as `https://user:password@proxy/path`. Nodes on other
-    machines need HTTPS and a `token`, or a `token_file`, which is read again for each request.
+    URL. Always name a proxy by its URL, such as `https://user:password@proxy/path`. Nodes other than
+    those of `outrigger dev` need a `token`, or a `token_file`, which is read again for each request.
     `ca_file` has the certificates to trust. With it, `host:port` means HTTPS. With a token,
     `host:port` means HTTPS unless the host is `localhost` or a loopback address.
 

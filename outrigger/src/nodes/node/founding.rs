@@ -82,6 +82,16 @@ fn follow(
         return Ok(fs::remove_file(directory.join(ORDER_FILE))?);
     }
     if order.load.is_none() {
+        // `new-cluster` has not seen the settings of the service, whose author expects that data.
+        if let Some(source) = &given.load {
+            bail!(usage(format!(
+                "this node has --load, but `new-cluster` has prepared an empty cluster. To begin with that data, run \
+                 `{} new-cluster {} --load {}`. To begin empty, remove --load",
+                invoked_as(),
+                for_shell(&node.dir),
+                for_shell(source)
+            )));
+        }
         given.archive.look_before_founding(directory, waiting)?;
     }
 
@@ -108,11 +118,12 @@ fn found_for_all(
         }
         let fetched = given.restore(source, Some(&node.programs)).fetch(directory)?;
         order = Order { load: Some(std::path::absolute(fetched)?), first_index: given.first_index };
+        order.write(directory)?;
     } else {
+        // An empty order is not written, so that a start that fails asks the other nodes again.
         given.check_without_load()?;
     }
 
-    order.write(directory)?;
     follow(&order, given, node, directory, waiting)
 }
 
