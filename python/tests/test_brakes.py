@@ -117,7 +117,7 @@ def test_rollback_bars_the_bad_files_and_keeps_the_workflows_that_do_not_fit(
         until(lambda: "order/2" in it.outrigger("status", "--check", code=1))
         assert "is rolled back to" in it.outrigger("log")
         it.outrigger("snapshot")
-    with it.running(3):
+    with it.running(3, code=1):
         eventually(lambda: it.outrigger("health", "--rollout"))
         until(lambda: "was rolled back" in it.outrigger("status"))
         assert it.call("note", text="x") == "old"

@@ -268,7 +268,7 @@ def test_pause_of_a_version_holds_only_its_work_also_over_a_restart(stopped: Ser
             it.outrigger("resume", function)
         it.call("go", id="bad-workflow")
         charged = only_other_work_goes_on(prefix="first")
-    with it.running():
+    with it.running(code=1):
         charged = only_other_work_goes_on(*charged, prefix="second")
         assert "resume --version" in it.outrigger("status", "--check", code=1)
 

@@ -350,7 +350,8 @@ class Site:
         project.deploy("no web server", says="stop the web server on")
         self.expect_heading(None, hosts)
         project.write("outrigger.toml", settings)
-        project.deploy("the web server again", says="The web server answers at")
+        # These files have the version that was rolled back above.
+        project.deploy("the web server again", "--force", says="The web server answers at")
         self.expect_heading("Fifth", hosts)
 
     def check_notes(self) -> None:

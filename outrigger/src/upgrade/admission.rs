@@ -88,8 +88,8 @@ async fn check(
     let differs = matches!(objections[..], [Objection::Differs]);
     if let Some((reason, until)) = past.refusal(change) {
         let is_ended = match until {
-            // The checks above have met its cause, or the nodes' own checks will.
-            Until::Passes => true,
+            // The nodes' own checks meet a cause in the present data, but no old command.
+            Until::Passes => has_dry_run || !past.has_refusal_by_commands(),
             Until::Accepted => {
                 differs || has_dry_run && terms.on_difference == OnDifference::Accept
             }

@@ -58,6 +58,12 @@ impl Past {
         Some((reason, if *replaces == change.old { *until } else { Until::Passes }))
     }
 
+    /// Whether only a dry run could find the cause of the refusal.
+    pub(super) fn has_refusal_by_commands(&self) -> bool {
+        let outcome = self.decision.as_ref().map(|it| &it.outcome);
+        matches!(outcome, Some(Outcome::Refused { until, .. }) if *until > Until::Passes)
+    }
+
     /// Keeps each node from offering the new version by itself. A refusal that is harder to end stays.
     pub(super) async fn refuse(
         &self,

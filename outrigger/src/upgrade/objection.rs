@@ -16,6 +16,9 @@ use crate::supervisor::control::Description;
 
 /// Longest wait for the entry that names the operator.
 const NOTE_LIMIT: Duration = Duration::from_secs(20);
+/// How release 0.1.22 begins the objections that old commands have shown.
+const OF_OLD_COMMANDS: [&str; 3] =
+    ["the new version fails at", "the new version breaks", "the same call gives"];
 
 /// The first line of each says enough for the log.
 #[derive(Debug, thiserror::Error)]
@@ -115,6 +118,9 @@ impl Objection {
             |line: &str| line.split([':', '\n']).next().unwrap_or_default().trim().to_owned();
         Some(match self {
             Self::Lacks(_) => (text, Until::Passes),
+            Self::OfEarlierRelease(_) if OF_OLD_COMMANDS.iter().any(|it| text.starts_with(it)) => {
+                (head(&text), Until::Forced)
+            }
             Self::Unusable(_) | Self::Workflows(_) | Self::OfEarlierRelease(_) => {
                 (head(&text), Until::Passes)
             }

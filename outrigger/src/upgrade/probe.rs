@@ -3,7 +3,7 @@
 //! An orchestrator repeats it until it passes, and by then the newest commands are others. So a failure is
 //! [a refusal](super::decisions), which a later dry run ends only if it meets the same cause again.
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use protocol::client::operator::{Operator, Request};
 use protocol::machine::decisions::{Decision, Outcome, Until};
 use protocol::machine::versions::Version;
@@ -80,6 +80,11 @@ async fn compare(
     }
     if forced == Some(change.new) {
         let is_logged = decisions::force(cluster, change).await?;
+        ensure!(
+            is_logged || !past.is_rolled_back,
+            "the log has not taken the decision for version {}. Run `outrigger upgrade --force` on each node",
+            change.new
+        );
         return Ok(is_logged || refusal.is_some());
     }
     // The nodes do not offer the files of a version that was rolled back, and serve with the cluster's version.

@@ -41,6 +41,12 @@ async fn unit_of_an_earlier_release_keeps_its_data_and_founds_nothing_without_it
     }
     assert!(cluster.log(1).contains(&format!("new-cluster {directory} --load {backup}")));
 
+    // The service has the flag, but the command was typed without it.
+    cluster.node(1).new_cluster(&[]);
+    cluster.define(1).launch(&["--load", &backup]);
+    assert_eq!(cluster.node(1).exit_code(), Some(2));
+    assert!(cluster.log(1).contains("has prepared an empty cluster"));
+
     // The command has taken what it needs, and a second one does not replace that.
     cluster.node(1).new_cluster(&["--load", &backup]);
     fail(&["new-cluster", &directory, "--load", &backup], "nothing was changed");

@@ -299,8 +299,8 @@ fn slow_version_that_does_not_start_or_cannot_read_the_state_changes_nothing() {
     assert_eq!(cluster.client(&["submit", "sell"]), "6\n");
 
     cluster.control(&["stop"]);
-    let told = cluster.start(&[]);
-    assert!(told.contains("refused") && told.contains("a bug"), "{told}");
+    let told = cluster.fails_to_start(&[], "a bug");
+    assert!(told.contains("refused"), "{told}");
     assert_eq!(cluster.client(&["query"]), "6 of 100\n");
 }
 
@@ -574,8 +574,8 @@ fn slow_executable_that_cannot_be_used_changes_nothing() {
     }
     assert_eq!(cluster.client(&["submit", "sell"]), "6\n");
     cluster.control(&["stop"]);
-    let told = cluster.start(&[]);
-    assert!(told.contains("refused") && told.contains("a bug"), "{told}");
+    let told = cluster.fails_to_start(&[], "a bug");
+    assert!(told.contains("refused"), "{told}");
     assert_eq!(cluster.client(&["query"]), "6 of 2000\n");
 }
 

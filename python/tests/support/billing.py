@@ -82,8 +82,8 @@ class Billing:
         (self.folder / "app.py").write_text(text)
 
     @contextlib.contextmanager
-    def running(self, nodes: int = 1, *flags: str) -> Iterator[None]:
-        with dev(self.folder, self.folder / "app.py", nodes, *flags, port=self.port) as (
+    def running(self, nodes: int = 1, *flags: str, code: int = 0) -> Iterator[None]:
+        with dev(self.folder, self.folder / "app.py", nodes, *flags, port=self.port, code=code) as (
             self.address,
             _,
         ):

@@ -16,11 +16,12 @@ STEADY = "--raft-flags=--election-timeout-min-ms=30000 --heartbeat-ms=100"
 
 @contextlib.contextmanager
 def dev(directory: Path, program: Path, nodes: int = 1, *flags: str, port: int = 0,
-        interpreter: str = sys.executable) -> Iterator[tuple[str, str]]:
-    """Yields the address of a node, and what `outrigger dev` has printed."""
+        interpreter: str = sys.executable, code: int = 0) -> Iterator[tuple[str, str]]:
+    """Yields the address of a node, and what `outrigger dev` has printed. Its `code` is 1 if the nodes refuse the files."""
     with contextlib.ExitStack() as stack:
         data, port = f"--data={directory / 'data'}", port or harness.reserve_ports(stack)
         start = ["outrigger", "dev", data, "--detach", f"--nodes={nodes}", f"--port-base={port}", *flags]
         stack.callback(subprocess.run, ["outrigger", "stop", data], check=False)
-        output = subprocess.check_output([*start, "--", interpreter, program], text=True)
-        yield f"127.0.0.1:{port + 3}", output
+        done = subprocess.run([*start, "--", interpreter, program], text=True, stdout=subprocess.PIPE, check=False)
+        assert done.returncode == code, done.stdout
+        yield f"127.0.0.1:{port + 3}", done.stdout

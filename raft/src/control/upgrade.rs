@@ -1,7 +1,7 @@
 //! Switches the cluster to another version of the program: which one this node is ready for, the
 //! entry that switches, and what a node does that cannot follow.
 
-use protocol::machine::decisions::{Decision, Outcome};
+use protocol::machine::decisions::{Decision, Outcome, Until};
 use protocol::machine::versions::{Offer, ProgramStatus, Stage, Version};
 
 use super::actions::{Actions, OwnEntry};
@@ -100,15 +100,16 @@ fn candidate(view: &View<'_>) -> Result<Wish, Stage> {
         let trial = trial.as_ref().filter(is_ours).ok_or(Stage::Trying)?;
         trial.outcome.clone().map_err(Stage::Refused)?;
     }
-    // The command of an operator has read the log, and has made these checks.
-    if let Some(reason) = refusal(view, version).filter(|_| !by_operator) {
+    // A repair must work while the log takes no decision, and the command of an operator has made the checks.
+    let is_repair = by_operator && (recompute || view.copy.poison.or(stuck).is_some());
+    if let Some(reason) = refusal(view, version, by_operator).filter(|_| !is_repair) {
         return Err(Stage::Refused(reason));
     }
     Ok(Wish { version, replaces, recompute })
 }
 
-/// Returns why this node must not offer a version that it has found by itself.
-fn refusal(view: &View<'_>, version: Version) -> Option<String> {
+/// Returns why this node must not offer a version.
+fn refusal(view: &View<'_>, version: Version, by_operator: bool) -> Option<String> {
     // A loaded cluster has no version yet, and needs one.
     let present = newest(view).filter(|present| *present != version)?;
     // No entry runs until the nodes have gone back from migrations that fail.
@@ -118,7 +119,10 @@ fn refusal(view: &View<'_>, version: Version) -> Option<String> {
     }
 
     match view.lineage().decision_about(version) {
-        Some(decision @ Decision { outcome: Outcome::Refused { until, .. }, .. }) => {
+        // An operator's offer can be older than the objection of a dry run on another machine.
+        Some(decision @ Decision { outcome: Outcome::Refused { until, .. }, .. })
+            if !by_operator || *until > Until::Passes =>
+        {
             return Some(format!("{decision}. {}", until.advice()));
         }
         Some(Decision { outcome: Outcome::Forced, replaces, .. }) if *replaces == present => {
@@ -128,7 +132,7 @@ fn refusal(view: &View<'_>, version: Version) -> Option<String> {
     }
 
     let trial = view.reports.files.as_ref()?.trial.as_ref()?;
-    (trial.offer.version == version && !trial.lacks.is_empty()).then(|| {
+    (!by_operator && trial.offer.version == version && !trial.lacks.is_empty()).then(|| {
         format!(
             "version {version} lacks {}, which the running one has. Merge the newer files. If you mean to go back, run \
              `outrigger upgrade --force`",

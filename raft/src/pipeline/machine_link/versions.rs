@@ -223,13 +223,13 @@ impl VersionLink {
             }
         }
 
-        let Fit { is_unchanged, lacks } = self.fit(socket, version, replaces).await;
-        let report = |outcome| {
-            self.set_trial(Some(Trial { offer, replaces, outcome, lacks: lacks.clone() }));
-        };
-        if is_unchanged {
+        let report_with =
+            |outcome, lacks| self.set_trial(Some(Trial { offer, replaces, outcome, lacks }));
+        let report = |outcome| report_with(outcome, Vec::new());
+        let fit = self.fit(socket, version, replaces).await;
+        if let Some(Fit { is_unchanged: true, lacks }) = fit {
             tracing::info!(%version, "the new version has passed its dry run");
-            return report(Ok(()));
+            return report_with(Ok(()), lacks);
         }
         loop {
             let poison = self.status.borrow().poison;
@@ -245,7 +245,10 @@ impl VersionLink {
             let Err(error) = loading.instrument(tracing::info_span!("dry_run", %version)).await
             else {
                 tracing::info!(%version, "the new version has passed its dry run");
-                return report(Ok(()));
+                // The version starts after all, and an old branch loads the state, too.
+                let fit =
+                    if fit.is_some() { fit } else { self.fit(socket, version, replaces).await };
+                return report_with(Ok(()), fit.unwrap_or_default().lacks);
             };
             let reason = error.to_string();
             tracing::warn!(%version, reason, "the new version has failed its dry run");
@@ -264,13 +267,11 @@ impl VersionLink {
         }
     }
 
-    /// Compares the migrations of a version with those of the tables, if there are tables and the version starts.
-    async fn fit(&self, socket: &Path, version: Version, replaces: Version) -> Fit {
+    /// Compares the migrations of a version with those of the tables, if there are tables. `None`: the version has not started.
+    async fn fit(&self, socket: &Path, version: Version, replaces: Version) -> Option<Fit> {
         self.until(|now| now.poison.is_some() || self.is_settled(now)).await;
-        let Some(only_repeats) = self.only_repeats().await else { return Fit::default() };
-        let Ok((owner, client)) = start_tables(socket, self.identity, version).await else {
-            return Fit::default();
-        };
+        let Some(only_repeats) = self.only_repeats().await else { return Some(Fit::default()) };
+        let (owner, client) = start_tables(socket, self.identity, version).await.ok()?;
         let fits = client.fits_tables(deadline(MAX_DEADLINE), self.identity.boot).await;
         let mut lacks = missing_migrations(&client, self.identity).await.unwrap_or_default();
         drop(owner);
@@ -280,7 +281,7 @@ impl VersionLink {
             let known = try_start(socket, self.identity, replaces).await.unwrap_or_default();
             lacks.retain(|what| !known.contains(what));
         }
-        Fit { is_unchanged: only_repeats && matches!(fits, Ok(Ok(true))), lacks }
+        Some(Fit { is_unchanged: only_repeats && matches!(fits, Ok(Ok(true))), lacks })
     }
 
     fn cannot_run(&self) -> bool {

@@ -143,6 +143,7 @@ fn rows_that_a_statement_removes_by_name_are_counted_and_go() {
             &["drops the table users with 2 rows", "drops the table words with 2 rows"],
         ),
         ("ALTER TABLE users RENAME TO people; ALTER TABLE people RENAME mail TO email", &[]),
+        ("ALTER TABLE users RENAME TO people; CREATE VIEW users AS SELECT * FROM people", &[]),
         ("REPLACE INTO orders VALUES (1, 'new')", &[]),
         ("CREATE TABLE x AS SELECT * FROM orders; DROP TABLE x; CREATE TABLE x (a)", &[]),
     ] {

@@ -73,7 +73,10 @@ impl Protections {
         let mut losses = Vec::new();
         for former in &self.0 {
             for name in &former.names {
-                if let Some(heir) = Table::read(sql, name)? {
+                // A view that takes the name of a table keeps old code working. The rows and their keys are elsewhere.
+                let is_alike =
+                    |heir: &Table| heir.columns.is_empty() == former.table.columns.is_empty();
+                if let Some(heir) = Table::read(sql, name)?.filter(is_alike) {
                     losses.extend(former.missing_in(name, &heir));
                     break;
                 }
