@@ -85,7 +85,8 @@ fn slow_deleted_prefix_is_found_and_brought_back_and_a_restore_keeps_the_revocat
             ),
             (
                 &format!("{back} --overwrite; outrigger --data data get a/1"),
-                "Already as they were: 299\nLeft out, because of a lease or a time to live: 1\n  a/lock\nold",
+                "Already as they were: 299\nLeft out, because of a lease or a time to live: 1\n  a/lock\noutrigger: not all keys have come back. \
+                 The lines above say which are left out, and why\nold",
             ),
             (&format!("{back} >/dev/null; echo exit $?"), "are left out, and why\nexit 1"),
             ("outrigger bring-back archive 0s a/ --overwrite --data data", "name its entry"),

@@ -235,7 +235,7 @@ fn purge_names_a_node_that_is_down_and_reaches_it_later() {
 
     cluster.control(&["stop"]);
     cluster.start(&["--", "python3", &cluster.path("app/shop.py")]);
-    assert!(cluster.client(&["submit", secret]).contains("no longer"));
+    cluster.refuses(&["submit", secret], "no longer");
     assert_eq!(cluster.client(&["sql", "SELECT * FROM counts"]), "name  count\ntea   1\n");
 }
 
