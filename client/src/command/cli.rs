@@ -27,7 +27,8 @@ Exit codes:
   2  wrong usage: nothing was sent
   3  unknown: a write may have been applied, or may be applied later; or a read got no answer
   4  no leader found; not applied
-  5  committed, but not yet applied: it is applied when the leader's state machine runs again";
+  5  committed, but not yet applied: it is applied when the leader's state machine runs again
+  6  the command has run, but its result is no longer kept";
 
 const AFTER_BENCH_HELP: &str = "\
 The load uses the client library, like an application. Requests are retried until --timeout-ms, \

@@ -14,8 +14,8 @@ use crate::bench::{BenchError, Kind};
 use crate::endpoints::EndpointsError;
 use crate::{CommandId, Error, Refusal};
 
-/// The command is in the log, but its result is not known.
-pub(super) const COMMITTED_EXIT_CODE: u8 = 5;
+/// The command has run, but its result is lost. It is not the code of a late result, which a script waits for by repeating.
+pub(super) const LOST_RESULT_EXIT_CODE: u8 = 6;
 
 /// An [`anyhow::Error`] is printed with `{}`. The errors of our libraries name their causes already, so
 /// `{:#}` would say those twice.
@@ -168,9 +168,7 @@ impl CliError {
             Self::Print(_) => ("not-printed", 3),
             Self::Request(Error::NoLeader { .. }) | Self::NoNodeAnswers { .. } => ("no-leader", 4),
             Self::Start(_) => ("not-started", 4),
-            Self::Request(Error::CommittedNotApplied { .. }) => {
-                ("committed-not-applied", COMMITTED_EXIT_CODE)
-            }
+            Self::Request(Error::CommittedNotApplied { .. }) => ("committed-not-applied", 5),
             Self::Lock(LockError::Held(_)) => ("lock-held", 75),
             Self::Lock(LockError::Lost { .. }) => ("lock-lost", 76),
             Self::Lock(LockError::NotStarted { .. }) => ("not-started", 127),

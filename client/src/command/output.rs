@@ -14,7 +14,7 @@ use protocol::kv::json::with_bytes;
 use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;
 
-use super::error::{COMMITTED_EXIT_CODE, CliError};
+use super::error::{CliError, LOST_RESULT_EXIT_CODE};
 use super::quoting;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -77,7 +77,7 @@ impl Report {
              Read the data to see what it has changed"
         );
         json["error"] = json!("result-not-kept");
-        Self::of_write(receipt, text, json).with_exit_code(COMMITTED_EXIT_CODE)
+        Self::of_write(receipt, text, json).with_exit_code(LOST_RESULT_EXIT_CODE)
     }
 
     /// Adds the members of a list to those of `json`.
@@ -280,7 +280,7 @@ mod tests {
         });
         assert_eq!(json(&add(Some(-3))), expected);
         assert!(human(&add(None)).contains("has run at index 12"));
-        assert_eq!([add(Some(-3)).exit_code, add(None).exit_code], [0, 5]);
+        assert_eq!([add(Some(-3)).exit_code, add(None).exit_code], [0, 6]);
     }
 
     #[test]

@@ -118,12 +118,13 @@ fn found_for_all(
         }
         let fetched = given.restore(source, Some(&node.programs)).fetch(directory)?;
         order = Order { load: Some(std::path::absolute(fetched)?), first_index: given.first_index };
-        order.write(directory)?;
     } else {
-        // An empty order is not written, so that a start that fails asks the other nodes again.
         given.check_without_load()?;
+        // Before the order is written, so that the start after a refusal asks the other nodes again.
+        given.archive.look_before_founding(directory, waiting)?;
     }
 
+    order.write(directory)?;
     follow(&order, given, node, directory, waiting)
 }
 

@@ -27,6 +27,8 @@ const MOMENTS: [Option<Moment>; 4] =
     [Some(Moment::Answered), None, Some(Moment::Sent), Some(Moment::Unsent)];
 /// Requests before the append of a client without a stored session: it opens one first.
 const AFTER_OPENING: usize = 1;
+/// The exit code after a command whose result the cluster no longer has.
+const LOST_RESULT: i32 = 6;
 
 /// A client process, killed on drop.
 struct ClientProcess(Child);
@@ -39,11 +41,12 @@ impl ClientProcess {
         Self(command.kill_on_drop(true).spawn().expect("the client starts"))
     }
 
-    /// Waits for the process to exit. Returns whether it succeeded, and its output.
+    /// Waits for the process to exit. Returns whether its command has run, and its output.
     async fn end(self) -> (bool, Value) {
         let output = timeout(PATIENCE, self.0.wait_with_output()).await;
         let output = output.expect("clients end in time").expect("our child");
-        (output.status.success(), serde_json::from_slice(&output.stdout).unwrap_or_default())
+        let has_run = matches!(output.status.code(), Some(0 | LOST_RESULT));
+        (has_run, serde_json::from_slice(&output.stdout).unwrap_or_default())
     }
 
     /// Kills the process at the given moment. Returns its output if it exits earlier.

@@ -7,13 +7,13 @@ use bytes::Bytes;
 use protocol::client::{DeclineCode, Outcome, QueryError, Submit, SubmitError, WatchError};
 use protocol::etcd::messages::{LeaseGrantRequest, LeaseTimeToLiveRequest};
 use protocol::etcd::{Call, KeyRange};
-use protocol::machine::{KV_TYPE, PROGRAM_TYPE};
-use protocol::tables;
+use protocol::machine::KV_TYPE;
 use protocol::token::{Denied, Role};
 use tokio::time::{sleep, timeout};
 
 use super::ClientServer;
 use super::requests::{encode, without_session};
+use super::secrecy::Secrecy;
 use crate::api::identity::{Barred, Identity};
 use crate::api::limits::{Limited, Rest};
 
@@ -183,28 +183,8 @@ impl ClientServer {
         self.limited().is_none() && !self.is_monitor()
     }
 
-    /// A client without a token or certificate is not, because the author of a program opens the page so.
-    pub(crate) fn is_below_admin(&self) -> bool {
-        self.identity.as_ref().is_some_and(|it| it.role.require(Role::Admin).is_err())
-    }
-
-    /// Whether the client must not get the arguments of commands, timers, effects and workflows. They can have
-    /// a password that no table stores. Without tables, the commands are the data, which each reader may watch.
-    pub(crate) fn hides_arguments(&self) -> bool {
-        self.is_below_admin()
-            && (self.shared.machine.borrow().can.has_tables || self.may_get_tables())
-    }
-
-    /// Only a state machine that has started tells whether its program has tables.
-    pub(super) fn may_get_tables(&self) -> bool {
-        let has_started = self.shared.machine.borrow().name.is_some();
-        !has_started && ["", PROGRAM_TYPE].contains(&&*self.shared.commits.borrow().cluster_machine)
-    }
-
-    /// Returns a query as the state machine must get it, which does not know who asks.
-    pub(super) fn marked(&self, query: &Bytes) -> Bytes {
-        let marked = self.hides_arguments().then(|| tables::sql_of_reader(query));
-        marked.flatten().unwrap_or_else(|| query.clone())
+    pub(crate) fn secrecy(&self) -> Secrecy {
+        Secrecy::of(self.identity.as_ref().map(|it| it.role), &self.shared)
     }
 
     pub(super) fn limited(&self) -> Option<Limited<'_>> {

@@ -3,6 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `guard` | what the client may do |
+//! | `secrecy` | whether it may see arguments |
 //! | `requests` | the way to the first stage of the leader |
 //! | `recent` | reads of a known age, from the copy of this node |
 //! | `waiting` | requests that wait for new entries in the log |
@@ -12,6 +13,7 @@ mod entries;
 mod guard;
 mod recent;
 mod requests;
+mod secrecy;
 mod waiting;
 
 use std::sync::Arc;
@@ -139,7 +141,7 @@ impl ClientServer {
     ) -> Result<Answer, QueryError> {
         let mut started = Instant::now();
         let due = self.due_from(started, deadline);
-        let held = self.backlog.hold(self.marked(&request.query));
+        let held = self.backlog.hold(self.secrecy().marked(&request.query));
         if request.after_index > 0 && held.is_some() {
             Box::pin(self.wait_for_change(due, request.after_index)).await;
             started = Instant::now();

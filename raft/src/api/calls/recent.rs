@@ -23,7 +23,7 @@ impl ClientServer {
         let CopyAge { steady_ms, reached } = self.copy_age().await?;
         if let Some(mark) = reached.filter(|mark| mark.age_ms <= max_stale_ms) {
             let due = self.due_from(started, deadline);
-            let query = self.marked(&request.query);
+            let query = self.secrecy().marked(&request.query);
             let read = self.read_own_copy(due, &query, request.for_kv, mark.index, false);
             let answer = match read.await {
                 Ok(answer) => Some(Ok(answer)),

@@ -12,6 +12,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{timeout, timeout_at};
 
 use super::ClientServer;
+use super::secrecy::Secrecy;
 use crate::consensus::{Entry, Index};
 use crate::deadline;
 use crate::pipeline::digest_entries::EntriesEvent;
@@ -83,8 +84,11 @@ impl ClientServer {
     ) -> Result<WatchResponse, WatchError> {
         let (entries, next) = self.entries_until(due, from).await?;
         self.check_reached(from, entries.len())?;
-        let show =
-            if self.hides_arguments() { shown::entry_for_reader } else { shown::committed_entry };
+        let show = if self.secrecy().hides_arguments() {
+            shown::entry_for_reader
+        } else {
+            shown::committed_entry
+        };
         Ok(WatchResponse { entries: entries.iter().map(show).collect(), next })
     }
 
@@ -106,7 +110,7 @@ impl ClientServer {
         from: u64,
     ) -> Result<(Vec<Line>, u64), WatchError> {
         let (entries, next) = self.entries_until(due, from).await?;
-        if self.hides_arguments() {
+        if self.secrecy().hides_arguments() {
             return Ok((entries.iter().map(shown::line_for_reader).collect(), next));
         }
         let is_store = *self.shared.commits.borrow().cluster_machine == *KV_TYPE;
@@ -127,7 +131,7 @@ impl ClientServer {
         // It may have been revoked while it waited.
         self.check_client()?;
         // A watcher of a program without tables would take the shortened commands for the real ones.
-        if self.is_below_admin() && self.may_get_tables() {
+        if self.secrecy() == Secrecy::Undecided {
             return Err(unavailable("the state machine of this node has not started yet"));
         }
         let next = entries.last().map_or(from, |entry| entry.id.index.next().0);

@@ -81,7 +81,7 @@ impl MonitorService for OperatorServer {
             self.note_operation(format!("effects: {request:?}")).await;
         }
         let mut answer = self.operate_effects(answer_deadline(context), request).await?;
-        if self.server.hides_arguments() {
+        if self.server.secrecy().hides_arguments() {
             hide_arguments(&mut answer);
         }
         Ok(answer)

@@ -156,13 +156,13 @@ pub(super) fn shown(server: &ClientServer, mut all: Overview) -> ShownOverview {
     let hides_data = server.check_unlimited("").is_err();
     if hides_data {
         all = without_data(all);
-    } else if all.machine.kind != KV_TYPE && server.is_below_admin() {
+    } else if all.machine.kind != KV_TYPE && server.secrecy().is_below_admin() {
         // A program can answer with a secret that it stores nowhere. Without an entry, the answer is the node's.
         for row in all.commands.iter_mut().filter(|it| it.index.is_some()) {
             "(only an admin may read the answer)".clone_into(&mut row.answer);
         }
     }
-    if server.hides_arguments() {
+    if server.secrecy().hides_arguments() {
         all.commands.iter_mut().for_each(|row| row.command = without_arguments(&row.command));
         all.machine.effects.iter_mut().for_each(hide_arguments);
     }

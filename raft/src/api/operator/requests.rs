@@ -206,8 +206,11 @@ impl OperatorServer {
         let all = |of: fn(&Entry) -> Option<String>| {
             entries.0.iter().filter_map(|it| Some((it.id.index.0, of(it)?))).collect()
         };
-        let words =
-            if self.server.hides_arguments() { shown::words_for_reader } else { shown::words };
+        let words = if self.server.secrecy().hides_arguments() {
+            shown::words_for_reader
+        } else {
+            shown::words
+        };
         (described.entries, described.callers) = (all(words), all(shown::caller));
         described.next = entries.1;
         Ok(described)

@@ -116,7 +116,7 @@ impl OperatorServer {
                 let listing = machine.timers(selection.clone(), left).await.transpose();
                 let listing = listing.map_err(Declined::Unlisted)?;
                 if let Some(mut listing) = listing.filter(|it| it.applied_index >= wanted.0) {
-                    if self.server.hides_arguments() {
+                    if self.server.secrecy().hides_arguments() {
                         hide_arguments(&mut listing);
                     }
                     return Ok(Timers::new(listing));
