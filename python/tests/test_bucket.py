@@ -180,9 +180,19 @@ def test_lost_machine_comes_back_and_grows_to_three(site: Site, s3: Server) -> N
 def test_node_that_stops_leaves_all_in_the_bucket_and_the_next_one_goes_on(
     site: Site, s3: Server
 ) -> None:
-    s3.fault = lambda method, path: (
-        "SlowDownRead" if method == "GET" and ".backup" in path else None
-    )
+    files_of_entries = set[str]()
+
+    def fault(method: str, path: str) -> str | None:
+        if method == "PUT" and ".entries" in path:
+            files_of_entries.add(path)
+        if ".backup" not in path:
+            return None
+        # Only a file that ends before the first backup can be deleted below.
+        if method == "PUT" and len(files_of_entries) < 2:
+            return "AccessDenied"
+        return "SlowDownRead" if method == "GET" else None
+
+    s3.fault = fault
     # The archiver begins first. A backup from before the first version would lead to no later entry.
     (site.folder / "app.py").write_text(f"import time\ntime.sleep(2)\n{PROGRAM}")
     site.start(0)

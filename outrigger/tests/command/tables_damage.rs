@@ -29,6 +29,14 @@ fn machine(cluster: &Cluster, node: usize) -> PathBuf {
 
 /// Flips a bit of the count, which follows the name in its row.
 fn flip_count(file: &Path) {
+    // On a busy machine, a node can stop with its last pages still in the WAL.
+    if fs::metadata(file.with_extension("sqlite-wal")).is_ok_and(|wal| wal.len() > 0) {
+        let script =
+            "import sqlite3, sys; sqlite3.connect(sys.argv[1]).execute('PRAGMA wal_checkpoint')";
+        let copied = std::process::Command::new("python3").args(["-c", script]).arg(file).status();
+        assert!(copied.unwrap().success());
+    }
+
     let (bytes, row) = (fs::read(file).unwrap(), b"the owner\x03\xe8");
     let at = bytes.windows(row.len()).position(|it| it == row).unwrap() + row.len() - 2;
     let file = fs::File::options().write(true).open(file).unwrap();
