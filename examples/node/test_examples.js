@@ -591,7 +591,7 @@ test('endpoint can be a URL', async (t) => {
 });
 
 test('many clients cause one warning', async (t) => {
-  const { client } = await clientOf(t, [SESSION]);
+  const { client } = await clientOf(t, [({ url }) => (url.includes('sessions') ? SESSION : [200, 'done'])]);
   const { mock } = t.mock.method(process, 'emitWarning', () => {});
   for (let i = 0; i < 100; i++) await new Client(client.nodes).submit('x');
   assert.equal(mock.calls.length, 1);
