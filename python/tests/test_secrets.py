@@ -178,6 +178,13 @@ def test_reader_still_sees_what_has_happened(site: Site) -> None:
     assert "call echo" in site.run("workflows", "show", "fails", role="read")
 
 
+def test_reader_sees_no_sql_of_an_operator(site: Site) -> None:
+    site.run("sql", "--write", "DELETE FROM unused WHERE n = 4711081542")
+    until(lambda: site.run("log", role="admin").count("4711081542") == 2)
+    assert "an operator runs SQL" in site.run("log", role="read")
+    assert "4711081542" not in site.run("log", role="read") + site.ask("/v1/log", "read")
+
+
 def test_reader_cannot_search_for_an_argument(site: Site) -> None:
     args = json.dumps({"code": SECRET}, separators=(",", ":"))
     count = f"SELECT count(*) FROM outrigger_workflows WHERE args = '{args}'"

@@ -30,14 +30,24 @@ pub(crate) fn entry_for_reader(entry: &Entry) -> CommittedEntry {
     shown
 }
 
+/// The SQL of an operator counts as an argument, because its values can be secrets that no row keeps.
 pub(crate) fn words_for_reader(entry: &Entry) -> Option<String> {
-    if let Payload::Command(payload) = &entry.payload
-        && let Some(Command { kind: Kind::Event, body, .. }) = Command::decode(payload)
-        && let Ok(Event { effect: Some(id), error: None, .. }) = serde_json::from_slice(&body)
-    {
-        return Some(format!("the effect {id} is done"));
+    let Payload::Command(payload) = &entry.payload else { return words(entry) };
+    if let Some(Tagged::SqlResult { entry, .. }) = Tagged::decode(payload) {
+        return Some(format!("the SQL of entry {entry} has ended"));
     }
-    words(entry)
+    let Some(Command { kind: Kind::Event, body, .. }) = Command::decode(payload) else {
+        return words(entry);
+    };
+
+    let hidden_sql = || Some("an operator runs SQL (only an admin may read this)".to_owned());
+    match (Edit::decode(&body), serde_json::from_slice(&body)) {
+        (Some(Edit::Sql { .. }), _) | (None, Ok(Event { sql: Some(_), .. })) => hidden_sql(),
+        (None, Ok(Event { effect: Some(id), error: None, .. })) => {
+            Some(format!("the effect {id} is done"))
+        }
+        _ => words(entry),
+    }
 }
 
 pub(crate) fn caller(entry: &Entry) -> Option<String> {

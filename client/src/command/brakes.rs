@@ -172,7 +172,7 @@ impl Back {
         let earlier = state(client).await.ok().and_then(|it| it.earlier.last().copied());
         let mut lines = vec![match (barred, earlier) {
             (Some(bad), _) => format!(
-                "Success! The cluster runs version {version} again. Version {bad} comes back with the next `outrigger deploy` or `outrigger upgrade` of its files\n\
+                "Success! The cluster runs version {version} again. Version {bad} stays away, unless you deploy or upgrade its files with --force\n\
                  What it has written stays. Workflows that do not fit fail in the next moments, and are kept for the next version"
             ),
             (None, Some(earlier)) => format!(

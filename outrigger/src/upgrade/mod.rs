@@ -79,7 +79,8 @@ const NOTHING_CHANGED: &str = "Nothing was changed (--dry-run).\n";
 pub(crate) struct Upgrade {
     #[command(flatten)]
     cluster: ClusterArgs,
-    /// Only show what the new version would do with recent commands, and waiting timers and effects
+    /// Show what the new version would do with recent commands, and waiting timers and effects, and do not
+    /// switch. An objection lasts, as without this flag
     #[arg(long, conflicts_with = "program")]
     dry_run: bool,
     /// For a probe after a start: fail unless `health --rollout` passes. If the files have changed, go on

@@ -25,7 +25,9 @@ pub(super) const RESERVED: &str = "outrigger_";
 pub(super) const COUNTERS: [&str; 2] = ["last_insert_rowid", "changes"];
 
 /// In the node's tables, these have the arguments and the results of functions, and the messages of workflows.
-const SECRET_COLUMNS: [&str; 5] = ["args", "outcome", "refusal_data", "result", "value"];
+/// A hash of arguments would confirm a guess.
+const SECRET_COLUMNS: [&str; 6] =
+    ["args", "args_hash", "outcome", "refusal_data", "result", "value"];
 
 /// Whose statement runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
