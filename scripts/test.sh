@@ -298,14 +298,11 @@ preparations() {
   stage python-lints scripts/checks/python.sh lint
 }
 
-examples() {
+python_and_manual() {
   stage doc-tests linted test --doc --quiet
   stage smoke env BIN="$bin" scripts/scenarios/smoke.sh
   stage manual manual
   stage python-package python_package
-  stage chart-templates chart_templates
-  stage typescript env BIN="$bin" scripts/checks/typescript.sh
-  stage examples env BIN="$bin" scripts/scenarios/examples.sh
 }
 
 computations() {
@@ -333,15 +330,19 @@ every_test() {
   meanwhile preparations
   stage build build
   wait_for preparations
-  meanwhile examples
+  meanwhile python_and_manual
   stage tests tests
+  # The tests of the Python package take longest, so these do not wait for them.
+  stage chart-templates chart_templates
+  stage typescript env BIN="$bin" scripts/checks/typescript.sh
+  stage examples env BIN="$bin" scripts/scenarios/examples.sh
 }
 
 short_scenarios() {
-  # The examples end last, and use only one core.
+  # The tests of the Python package end last, and use only one core.
   stage previous-build built_release "$previous_release"
   meanwhile computations
-  wait_for examples
+  wait_for python_and_manual
 
   # It fails if too little happens, so only work without priority runs beside it.
   stage nemesis env BIN="$bin" scripts/scenarios/nemesis.sh --ci "$seed"
@@ -393,7 +394,7 @@ if ((${#long[@]} > 0)); then
   long_stages
 else
   every_test
-  if [[ -n $all ]]; then short_scenarios; else wait_for examples; fi
+  if [[ -n $all ]]; then short_scenarios; else wait_for python_and_manual; fi
 fi
 
 printf '\n'

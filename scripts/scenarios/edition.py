@@ -217,7 +217,13 @@ def by_the_errors_of_the_nodes(bills: Bills, present: Release) -> None:
     for node in bills.cluster.nodes:
         bills.await_step(node, "health", "--rollout")
     until("the status has the migration", lambda: "UPDATE" in str(bills.cluster.leader().status()))
-    refusal = bills.expect("call/pay", 503, id=1, cents=1)
+
+    def refusal_with_migration() -> Any:
+        # A node that has just begun to lead has not looked for old times yet.
+        found = bills.expect("call/pay", 503, id=1, cents=1)
+        return found if "UPDATE" in found["detail"] else None
+
+    refusal = until("the refusal has the migration", refusal_with_migration)
     bills.expect("query/due_at", 503, due=DUE)
     if "index" in refusal or bills.rows() != before:
         fail(f"the command has reached the log: {refusal}")
