@@ -225,7 +225,9 @@ class Shop:
         ]:
             others = self.kubectl("get", "pod/shop-0", "pod/shop-1", "-o=jsonpath={.items[*].metadata.uid}")
             self.helm("upgrade", f"--set=program.image={self.image(name, changes)}")
-            wait("the pod says why it is not ready", lambda: reason in self.kubectl("describe", "pod/shop-2"))  # noqa: B023
+            # For a moment, the old pod is gone and the new one does not exist.
+            describe = ("kubectl", "describe", "pod/shop-2")
+            wait("the pod says why it is not ready", lambda: reason in self.kubernetes.attempt(*describe).stdout)  # noqa: B023
             if self.kubernetes.works("rollout", "status", "statefulset/shop", "--timeout=25s"):
                 fail(f"the rollout of {name} has ended")
             if others != self.kubectl("get", "pod/shop-0", "pod/shop-1", "-o=jsonpath={.items[*].metadata.uid}"):
