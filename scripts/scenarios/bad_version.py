@@ -183,7 +183,9 @@ class Drill(Caller):
 
     def deploy(self, version: str) -> None:
         self.save_program(version)
-        self.run.say(f"the {version} version is deployed in {self.operate('upgrade'):.1f} s")
+        # The dry run begins with the commands that have filled the tables, and a slow machine needs more than a minute for enough of them.
+        took_s = self.operate("upgrade", "--trial-time=3m")
+        self.run.say(f"the {version} version is deployed in {took_s:.1f} s")
 
     def pause(self) -> float:
         """Returns when `pause` has returned."""
