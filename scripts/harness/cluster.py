@@ -23,12 +23,14 @@ class Cluster:
         if dev:
             run.stack.callback(self.command, "stop")
 
-    def start(self, *flags: str) -> None:
+    def start(self, *flags: str, may_refuse_files: bool = False) -> None:
         """Returns when the nodes work. A cluster of `dev` can start again."""
         first, *others = self.nodes
         if self.dev:
             dev = ["dev", "--detach", f"--data={self.dev}", f"--port-base={first.port}"]
-            if self.run.outrigger(*dev, f"--nodes={len(self.nodes)}", *flags).returncode:
+            done = self.run.outrigger(*dev, f"--nodes={len(self.nodes)}", *flags)
+            keeps_version = may_refuse_files and "the cluster keeps its version" in done.stderr
+            if done.returncode and not keeps_version:
                 fail("the nodes do not start")
             return
         first.found(*flags)

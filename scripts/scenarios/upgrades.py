@@ -78,7 +78,8 @@ class Upgrades:
             table = command("ps").stdout
             supervisors = re.findall(r"supervisor\D*(\d+)", table, re.IGNORECASE)
             kill([int(supervisors[0]), *pids_in(table)])
-            self.cluster.start(*self.flags)
+            # If this has ended a dry run, its version stays refused until the next `upgrade`.
+            self.cluster.start(*self.flags, may_refuse_files=True)
         elif victim == "program":
             kill(programs_of(node.pids()))
         elif victim in ("node", "disk"):
