@@ -250,7 +250,9 @@ class Shop:
         self.settle()
         if runs_it():
             fail("the same image has brought back the version that was rolled back")
-        self.helm("upgrade", f"--set-string=force={version}")
+        # The value stays for all later steps, as it does in the file of an operator who forgets it.
+        self.values["force"] = version
+        self.helm("upgrade")
         self.settle()
         wait("the forced version runs", runs_it)
         self.check("a rollback, the same image, and its force", may_fail=False)
