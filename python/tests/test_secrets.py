@@ -62,7 +62,7 @@ def mail(effect: Effect, code: str) -> str:
 def mailed(tx: Transaction, outcome: Outcome[str], code: str) -> None:
     raise ValueError("a bug")
 
-@app.effect
+@app.effect(key=lambda code: "only")
 def retried(effect: Effect, code: str) -> None:
     raise ValueError("a bug")
 
@@ -183,6 +183,12 @@ def test_reader_sees_no_sql_of_an_operator(site: Site) -> None:
     until(lambda: site.run("log", role="admin").count("4711081542") == 2)
     assert "an operator runs SQL" in site.run("log", role="read")
     assert "4711081542" not in site.run("log", role="read") + site.ask("/v1/log", "read")
+
+
+def test_reader_gets_no_hash_that_would_confirm_a_guess(site: Site) -> None:
+    count = "SELECT count(*) || ':' || count(args_hash) FROM outrigger_effect_keys"
+    assert site.run("sql", count, role="admin").split()[-1] == "1:1"
+    assert site.run("sql", count, role="read").split()[-1] == "1:0"
 
 
 def test_reader_cannot_search_for_an_argument(site: Site) -> None:
