@@ -5,21 +5,24 @@ fixed seed, which must cover each form of `support/drawn_statements.py`. The lon
 
     JUDGE_INPUTS=20000 JUDGE_SEED=7 pytest -s python/tests/test_judge_amounts.py
 
-Numbers are compared by their values. A statement that PostgreSQL refuses has no right answer, and
+Numbers are compared by their values, also in JSON. A statement that PostgreSQL refuses has no right answer, and
 is drawn again.
 """
 
 import contextlib
+import json
 import random
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator
-from decimal import Decimal
+from decimal import Context, Decimal
 from typing import Any, NamedTuple
 
 import psycopg
 import pytest
-from support.drawn_statements import OUR_TABLES, THEIR_TABLES, Drawing, Statement, drawn_rows
+from psycopg.types.json import set_json_loads
+from support.amount_tables import OUR_TABLES, THEIR_TABLES, drawn_rows, for_postgres, for_us
+from support.drawn_statements import Drawing, Statement
 from support.judge_postgres import Postgres
 from support.judge_run import DRAWN_INPUTS, SEED, naming_the_seed, print_counts
 
@@ -33,7 +36,8 @@ NUMBER = re.compile(r"-?(0|[1-9]\d*)(\.\d+)?")
 
 KNOWN_ROWS = [
     "DELETE FROM lines",
-    "INSERT INTO lines VALUES (1, 1, '0.10', NULL, 3), (2, 1, '0.20', NULL, 0), (3, 2, '1000.00', '2.68', 7)",
+    """INSERT INTO lines VALUES (1, 1, '0.10', NULL, 3, 19.99, '7', '{"number": 2.675}'),
+        (2, 1, '0.20', NULL, 0, 0.1, NULL, '{"number": 12345678901234567.89}'), (3, 2, '1000.00', '2.68', 7, NULL, NULL, NULL)""",
 ]
 # Earlier releases gave wrong answers for these, or refused them.
 KNOWN = [
@@ -54,6 +58,21 @@ KNOWN = [
     ("SELECT amount * (1 - qty / 100.0), amount * (qty / 2) FROM lines",),
     ("SELECT amount * 2 AS amount FROM lines WHERE amount > 0.15",),
     ("SELECT id FROM lines WHERE qty = amount / 3 * 3 * 30",),
+    ("SELECT CAST(qty AS NUMERIC(12, 2)) / 100 FROM lines",),
+    ("SELECT round(amount * 150 * «decimal(0.075)¦0.075», 2) FROM lines",),
+    ("SELECT «decimal(rate)¦CAST(rate AS NUMERIC)» FROM lines",),
+    ("SELECT CAST(doc«¦::json» ->> 'number' AS NUMERIC) FROM lines",),
+    (
+        "SELECT «printf('(%.2f)', amount * 10.05)¦format('(%s)', round(amount * 10.05, 2))» FROM lines",
+    ),
+    ("SELECT «json_array¦json_build_array»(amount, amount * qty, coalesce(fee, 0)) FROM lines",),
+    ("SELECT sum(least($1, nullif(qty, 7)) * amount) FROM lines", 5),
+    (
+        """SELECT * FROM (SELECT id, amount FROM lines WHERE id < 3) a FULL JOIN (SELECT id, qty FROM lines) b USING (id)
+        UNION ALL SELECT 0, sum(amount), sum(fee) FROM lines""",
+    ),
+    ("SELECT (fee > 1) IS NOT DISTINCT FROM NOT «0¦false» FROM lines",),
+    ("SELECT p.qty FROM lines p UNION SELECT amount FROM lines ORDER BY «p.qty¦1»",),
 ]
 
 app = App("judged", {"1": OUR_TABLES})
@@ -75,13 +94,19 @@ class Verdict(NamedTuple):
     detail: str = ""
 
     def __str__(self) -> str:
-        return f"{self.name}: {self.statement.text} with {self.statement.values}: {self.detail}"
+        return f"{self.name}: {for_us(self.statement.text)} with {self.statement.values}: {self.detail}"
+
+
+def without_zeros(digits: str) -> Decimal:
+    return Decimal(digits).normalize(Context(prec=len(digits)))
 
 
 def comparable(value: Any) -> tuple[int, Any]:
     """A float counts as its shortest text, so one that has lost a digit differs."""
     if value is None:
         return 0, 0
+    if isinstance(value, str) and value.startswith(("[", "{")):
+        return 3, repr(json.loads(value, parse_float=without_zeros, parse_int=without_zeros))
     if isinstance(value, str) and not NUMBER.fullmatch(value):
         return 2, value
     return 1, Decimal(repr(value) if isinstance(value, float) else value)
@@ -110,7 +135,8 @@ class Databases(NamedTuple):
     def judge(self, statement: Statement) -> Verdict:
         try:
             right = answer(
-                lambda text, *values: self.theirs.execute(text, values).fetchall(), statement
+                lambda text, *values: self.theirs.execute(for_postgres(text), values).fetchall(),
+                statement,
             )
         except psycopg.Error as error:
             return Verdict("no answer", statement, str(error))
@@ -118,7 +144,11 @@ class Databases(NamedTuple):
             self.theirs.rollback()
 
         came: list[Any] = []
-        works.append(lambda tx: came.extend(answer(tx.sql, statement)))
+        works.append(
+            lambda tx: came.extend(
+                answer(lambda text, *values: tx.sql(for_us(text), *values), statement)
+            )
+        )
         try:
             with contextlib.suppress(Undone):
                 self.box.call(work)
@@ -150,6 +180,7 @@ def test_statements_with_amounts_give_what_postgresql_gives(postgres: Postgres) 
     address = f"host={postgres.directory} user=postgres dbname={postgres.new_database()} options='-c jit=off'"
     all_forms: set[str] = set()
     with Sandbox(app) as box, psycopg.connect(address, cursor_factory=psycopg.RawCursor) as theirs:
+        set_json_loads(bytes.decode, theirs)  # The driver would read the numbers as floats.
         theirs.execute(THEIR_TABLES)
         databases = Databases(box, theirs)
         databases.fill(KNOWN_ROWS)

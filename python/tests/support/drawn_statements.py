@@ -1,83 +1,20 @@
-"""Whole statements with amounts for test_judge_amounts.py. PostgreSQL and SQLite both read each text.
+"""Whole statements with amounts for test_judge_amounts.py, and the expressions for test_judge_schema.py.
 
-An amount is a column of amounts, a `Decimal`, or an expression with one of them. A *fraction*, such
-as `n / 100.0`, is a float in SQLite until it meets an amount, so it is drawn only where it does.
+An amount is a column of amounts, a `Decimal`, a cast to `NUMERIC`, or an expression with one of them. A *fraction*,
+such as `n / 100.0`, is a float in SQLite until it meets an amount, so it is drawn only where it does.
+
+PostgreSQL and SQLite read the same text, but for the parts that are written as «ours¦theirs».
 """
 
 import dataclasses
 import random
 from collections.abc import Callable
 from decimal import Decimal
-from typing import Any, NamedTuple
+from typing import Any
 
-TABLES = """
-CREATE TABLE accounts (id INTEGER PRIMARY KEY, name TEXT, balance {amount} NOT NULL, credit {amount}, n INTEGER);
-CREATE TABLE lines (id INTEGER PRIMARY KEY, account INTEGER, amount {amount} NOT NULL, fee {cents}, qty INTEGER);
-CREATE INDEX by_amount ON lines (amount);
-CREATE VIEW renamed AS SELECT id, amount AS price, fee AS balance, qty AS amount FROM lines;
-CREATE VIEW totals (account, total, lines) AS SELECT account, {total}, count(*) FROM lines GROUP BY account;
-"""
-OUR_TABLES = TABLES.format(
-    amount="TEXT COLLATE decimal",
-    cents="DECIMAL_TEXT(20, 2) COLLATE decimal",
-    total="CAST(decimal_sum(amount) AS TEXT) COLLATE decimal",
-)
-THEIR_TABLES = TABLES.format(amount="NUMERIC", cents="NUMERIC(20, 2)", total="sum(amount)")
+from .amount_tables import AMOUNTS, FRACTIONS, INTEGERS, NO_COLUMNS, STORED, VIEWS, Columns
 
-AMOUNTS = [
-    "0",
-    "0.10",
-    "0.20",
-    "0.3",
-    "-5",
-    "9",
-    "10",
-    "9.99",
-    "100.00",
-    "-0.001",
-    "2.675",
-    "1000.5",
-    "-20.50",
-    "12345678901234567.89",
-]
-INTEGERS = [0, 1, 2, 3, 7, -4, 10, 100]
-FRACTIONS = [
-    "0.1",
-    "1.19",
-    "2.50",
-    "100.0",
-    ".5",
-    "1e2",
-    "0.30",
-    "10.0",
-    "9.990",
-    "0.123456789012345678",
-]
 SIGNS = ["=", "<>", "<", "<=", ">", ">="]
-ROWS = 6
-
-
-class Columns(NamedTuple):
-    amounts: list[str]
-    integers: list[str]
-    fractions: list[str]
-
-    def of(self, table: str) -> "Columns":
-        return Columns(*([f"{table}.{name}" for name in names] for names in self))
-
-    def beside(self, other: "Columns") -> "Columns":
-        return Columns(*(own + more for own, more in zip(self, other)))
-
-
-NO_COLUMNS = Columns([], [], [])
-STORED = {
-    "accounts": Columns(["balance", "credit"], ["id", "n"], []),
-    "lines": Columns(["amount", "fee"], ["id", "account", "qty"], []),
-}
-VIEWS = {
-    "renamed": Columns(["price", "balance"], ["id", "amount"], []),
-    "totals": Columns(["total"], ["account", "lines"], []),
-}
 
 
 @dataclasses.dataclass
@@ -87,27 +24,6 @@ class Statement:
     is_ordered: bool = False
     written: str | None = None  # The table that it changes.
     forms: frozenset[str] = frozenset()
-
-
-def drawn_rows(chance: random.Random) -> list[str]:
-    def amount(may_be_null: bool = False) -> str:
-        return "NULL" if may_be_null and chance.random() < 0.3 else f"'{chance.choice(AMOUNTS)}'"
-
-    def integer() -> str:
-        return chance.choice([*map(str, INTEGERS), "NULL"])
-
-    def cents() -> str:
-        return chance.choice(["NULL", "'0.10'", "'0.20'", "'9.00'", "'10.00'", "'-3.35'"])
-
-    ids = range(1, ROWS + 1)
-    accounts = [f"({id}, 'n{id % 3}', {amount()}, {amount(True)}, {integer()})" for id in ids]
-    lines = [f"({id}, {chance.randint(1, 3)}, {amount()}, {cents()}, {integer()})" for id in ids]
-    return [
-        "DELETE FROM accounts",
-        "DELETE FROM lines",
-        f"INSERT INTO accounts VALUES {', '.join(accounts)}",
-        f"INSERT INTO lines VALUES {', '.join(lines)}",
-    ]
 
 
 class Drawing:
@@ -142,6 +58,42 @@ class Drawing:
 
     # Expressions
 
+    def extreme(self, first: str, other: Callable[[], str]) -> str:
+        others = [self.pick(other, other, lambda: "NULL")() for _ in range(self.pick(1, 2, 3))]
+        arguments = self.chance.sample([first, *others], len(others) + 1)
+        return f"{self.pick('least', 'greatest')}({', '.join(arguments)})"
+
+    def converted(self, columns: Columns, depth: int) -> str:
+        """Returns a cast to NUMERIC of a value that is no amount."""
+        value = self.one_of(
+            "cast",
+            integer=lambda: self.integer(columns, depth),
+            fraction=lambda: self.fraction(columns, depth),
+            literal=lambda: f"'{self.pick(*AMOUNTS)}'",
+            **self.other_columns(columns),
+        )
+        return f"CAST({value} AS {self.pick('NUMERIC', 'NUMERIC', 'DECIMAL', 'NUMERIC(30, 2)', 'NUMERIC(30)')})"
+
+    def other_columns(self, columns: Columns) -> dict[str, Callable[[], str]]:
+        def member(key: str) -> str:
+            return f"{self.pick(*columns.documents)}«¦::json» ->> '{key}'"
+
+        if not columns.documents:
+            return {}
+        return {
+            "float": lambda: self.pick(*columns.floats),
+            "text": lambda: self.pick(*columns.texts),
+            "json_number": lambda: member("number"),
+            "json_string": lambda: member("string"),
+        }
+
+    def by_decimal(self, columns: Columns) -> str:
+        """It is part of a product, because a cast to INTEGER cuts the result of `decimal` itself, as documented."""
+        value = self.one_of(
+            "decimal", literal=lambda: self.pick("0.075", *FRACTIONS), **self.other_columns(columns)
+        )
+        return f"(«decimal¦CAST»({value}«¦ AS NUMERIC») * {self.number(columns, 0)})"
+
     def integer(self, columns: Columns, depth: int) -> str:
         def constant() -> str:
             number = self.pick(*INTEGERS)
@@ -159,6 +111,7 @@ class Drawing:
             arithmetic=lambda: f"({part()} {self.pick(*'+-*')} {part()})",
             division=lambda: f"({part()} {self.pick(*'/%')} {self.pick(2, 3, -4)})",
             choice=lambda: f"coalesce({part()}, 1)",
+            least=lambda: self.extreme(part(), part),
             of_amount=lambda: f"CAST({self.amount(columns, depth - 1)} AS BIGINT)",
         )
 
@@ -181,6 +134,7 @@ class Drawing:
             rounded=lambda: f"round({part()}, {self.pick(0, 1)})",
             cast=lambda: f"(CAST({integer()} AS NUMERIC) / 3)",
             negative=lambda: f"(- {part()})",
+            least=lambda: self.extreme(part(), self.pick(part, integer)),
             mean=lambda: f"(SELECT avg(qty) FROM lines {self.name()})",
             extreme=lambda: (
                 f"(SELECT {self.pick('min', 'max', 'sum')}(qty / 3.0) FROM lines {self.name()})"
@@ -224,6 +178,10 @@ class Drawing:
             cast=lambda: (
                 f"CAST({part()} AS {self.pick('NUMERIC', 'DECIMAL(30, 2)', 'NUMERIC(30)')})"
             ),
+            converted=lambda: self.converted(columns, depth - 1),
+            divided=lambda: f"({self.converted(columns, depth - 1)} / {self.pick(3, 100, -4)})",
+            decimal=lambda: self.by_decimal(columns),
+            least=lambda: self.extreme(part(), lambda: self.number(columns, depth - 1)),
             coalesce=lambda: f"coalesce({pair(', ')})",
             nullif=lambda: f"nullif({part()}, {self.number(columns, depth - 1)})",
             case=lambda: (
@@ -322,9 +280,34 @@ class Drawing:
             row_of_query=row_of_query,
             case=lambda: f"CASE {amount()} WHEN {number()} THEN 'yes' ELSE 'no' END = 'yes'",
             words=lambda: f"CASE WHEN {compared()} THEN '007' ELSE '7' END {self.pick(*SIGNS)} '7'",
+            precedence=lambda: f"({self.without_brackets(columns)})",
             logic=lambda: (
                 f"({self.condition(columns, depth - 1)} {self.pick('AND', 'OR')} NOT {compared()})"
             ),
+        )
+
+    def without_brackets(self, columns: Columns) -> str:
+        """A statement is written again from its tree, and these words could then join in another way."""
+
+        def compared() -> str:
+            return self.condition(columns, 0)
+
+        def truth() -> str:
+            return compared() if self.chance.random() < 0.4 else self.pick("«0¦false»", "«1¦true»")
+
+        def signs() -> str:
+            first, second, third = (self.amount(columns, 0) for _ in range(3))
+            return f"- {first} - - {second} * - 2 {self.pick(*SIGNS)} {third}"
+
+        tests = "NULL", "NOT NULL", "TRUE", "NOT FALSE"
+        return self.one_of(
+            "precedence",
+            same=lambda: f"({compared()}) IS NOT DISTINCT FROM NOT {truth()}",
+            distinct=lambda: f"({compared()}) IS DISTINCT FROM NOT {truth()}",
+            equal=lambda: f"({compared()}) {self.pick('=', '<>')} NOT {truth()}",
+            test=lambda: f"NOT {compared()} IS {self.pick(*tests)}",
+            logic=lambda: f"NOT {compared()} OR {truth()} AND NOT NOT {compared()}",
+            signs=signs,
         )
 
     # Rows
@@ -337,7 +320,7 @@ class Drawing:
 
         # An alias can hide a column of another kind.
         names = self.pick(("x", "k", "r"), ("amount", "n", "fee"), ("qty", "balance", "credit"))
-        columns = Columns([names[0]], [names[1]], [names[2]])
+        columns = Columns((names[0],), (names[1],), (names[2],))
 
         def select(aliases: tuple[str, ...] = names, first: Any = None) -> str:
             source, inner = self.source(depth - 1)
@@ -409,6 +392,82 @@ class Drawing:
         )
         return f" ORDER BY {', '.join(terms)}" + self.pick("", " LIMIT 3")
 
+    def star(self) -> str:
+        """The common column comes first, because PostgreSQL moves it there, and SQLite does not."""
+        key = self.one_of(
+            "key",
+            integer=lambda: lambda columns: self.integer(columns, 0),
+            amount=lambda: lambda columns: self.amount(columns, 0),
+            text=lambda: lambda columns: f"'k' || {self.pick(*columns.integers)}",
+        )
+        in_union = self.one_of("star", alone=lambda: False, union=lambda: True)
+        kinds = [self.amount, self.integer, *([self.fraction] if in_union else [])]
+
+        def side(name: str) -> str:
+            source, inner = self.source(0)
+            body = f"SELECT {key(inner)} AS k, {self.pick(*kinds)(inner, 1)} AS of_{name} FROM {source}"
+            if self.chance.random() < 0.5:
+                return f"({body}) {name}"
+            self.common.append(f"{name} AS ({body})")
+            return name
+
+        join = self.one_of(
+            "join", **{it: lambda it=it: it for it in ("INNER", "LEFT", "RIGHT", "FULL")}
+        )
+        joined = self.one_of(
+            "common column",
+            using=lambda: f"{side('a')} {join} JOIN {side('b')} USING (k)",
+            natural=lambda: f"{side('a')} NATURAL {join} JOIN {side('b')}",
+        )
+        # Where `a` can lack a row, SQLite's own `a.*` has the key of `b`, and PostgreSQL's has NULL.
+        of_left = {"left": lambda: "a.*, of_b"} if join in ("INNER", "LEFT") else {}
+        listed = self.one_of("stars", all=lambda: "*", right=lambda: "b.*, of_a", **of_left)
+        parts = [f"SELECT {listed} FROM {joined}"]
+
+        if in_union:
+            source, inner = self.source(0)
+            values = key(inner), self.amount(inner, 1), self.amount(inner, 0)
+            parts.append(f"SELECT {', '.join(values)} FROM {source}")
+        return " UNION ALL ".join(self.chance.sample(parts, len(parts)))
+
+    def json(self, source: str, columns: Columns) -> str:
+        def amount() -> str:
+            return self.amount(columns, self.pick(0, 1, 2))
+
+        def record() -> str:
+            members = f"'a', {amount()}, 'n', {self.integer(columns, 0)}, 'text', '1.50'"
+            return f"«json_object¦json_build_object»({members})"
+
+        def array() -> str:
+            return f"«json_array¦json_build_array»({amount()}, {self.pick(amount, record)()})"
+
+        def aggregate(call: str) -> str:
+            # Without a group, there can be no rows, for which only PostgreSQL gives NULL.
+            return f"SELECT {call} FROM {source} GROUP BY {columns.integers[0]}"
+
+        def of_rows(item: Callable[[str], str]) -> str:
+            value = self.of_a_column(columns, 1)
+            return aggregate(
+                f"«json_group_array¦json_agg»({item(value)} ORDER BY {value} NULLS LAST)"
+            )
+
+        return self.one_of(
+            "json",
+            object=lambda: f"SELECT {record()} FROM {source}",
+            array=lambda: f"SELECT {array()} FROM {source}",
+            group_of_amounts=lambda: of_rows(str),
+            group_of_objects=lambda: of_rows("«json_object¦json_build_object»('a', {})".format),
+            total=lambda: aggregate(f"«json_array¦json_build_array»({self.aggregate(columns, 1)})"),
+        )
+
+    def printed(self, columns: Columns) -> str:
+        """The brackets make it a text, whose digits count. NULL is left out, because `printf` takes it for 0."""
+        width, scale = self.pick("", "", "12", "-12", "3"), self.pick(2, 2, 0, 1, 4)
+        before, after = self.pick(("", ""), ("%s: ", f"{self.pick(*INTEGERS)}, "))
+        value = f"coalesce({self.amount(columns, self.pick(0, 2))}, 1.005)"
+        pattern = f"'({before}%{width}«.{scale}f¦s»)'"
+        return f"«{self.pick('printf', 'format')}¦format»({pattern}, {after}«¦round(»{value}«¦, {scale})»)"
+
     def query(self) -> tuple[str, bool]:
         source, columns = self.source(self.pick(0, 1, 1, 2))
 
@@ -445,6 +504,20 @@ class Drawing:
             text = f" {self.pick('UNION', 'UNION ALL', 'EXCEPT', 'INTERSECT')} ".join(parts)
             return self.pick((text, False), (text + self.order(["c0"], may_repeat=False), True))
 
+        def by_column() -> tuple[str, bool]:
+            """Only SQLite lets the ORDER BY of a union name the table of a column."""
+            other, its = self.source(0)
+            column = self.pick(*its.integers, *its.amounts)
+            parts = [f"SELECT {column} FROM {other}", select([self.amount(columns, 1)])]
+            text = f" {self.pick('UNION', 'UNION ALL')} ".join(self.chance.sample(parts, 2))
+            return f"{text} ORDER BY «{column}¦1» {self.pick('ASC', 'DESC')} NULLS LAST", True
+
+        def casts() -> tuple[str, bool]:
+            """The statement reads no column of amounts."""
+            own = STORED["lines"]._replace(amounts=())
+            quotient = f"{self.converted(own, 0)} / {self.pick('100', '3', 'nullif(qty, 0)')}"
+            return f"SELECT id, {quotient} FROM lines", False
+
         def window() -> tuple[str, bool]:
             by = f"ORDER BY {self.of_a_column(columns, 1)} NULLS LAST"
             part = self.pick(str, lambda: f"PARTITION BY {self.of_a_column(columns, 1)} ")()
@@ -463,6 +536,10 @@ class Drawing:
             mean = f"{self.aggregate(columns, 0)} * avg({columns.integers[0]})"
             return select([f"coalesce({self.aggregate(columns, 2)}, 0)", mean], where()), False
 
+        def without_source(draw: Callable[[], tuple[str, bool]]) -> tuple[str, bool]:
+            self.values, self.common = [], []
+            return draw()
+
         return self.one_of(
             "query",
             values=lambda: (select([self.amount(columns, 3), self.condition(columns, 1)]), False),
@@ -472,8 +549,14 @@ class Drawing:
             grouped=grouped,
             totals=totals,
             compound=compound,
+            by_column=by_column,
+            casts=lambda: without_source(casts),
+            star=lambda: without_source(lambda: (self.star(), False)),
+            json=lambda: (self.json(source, columns), False),
+            printed=lambda: (select([self.printed(columns)]), False),
+            precedence=lambda: (select([self.without_brackets(columns)]), False),
             window=window,
-            neighbours=neighbours,
+            neighbours=lambda: without_source(neighbours),
         )
 
     def write(self, table: str) -> str:
