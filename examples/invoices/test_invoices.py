@@ -31,4 +31,4 @@ def test_each_customer_gets_one_fee_a_month() -> None:
         for number in range(250):
             books.call(sign_up, NewCustomer(name=f"customer {number}", monthly_fee=Decimal("9.99")))
         books.advance(timedelta(days=1))
-        assert books.sql("SELECT count(DISTINCT customer_id), decimal_sum(amount) FROM invoice") == [(250, "2497.50")]
+        assert books.sql("SELECT count(DISTINCT customer_id), sum(amount) FROM invoice") == [(250, Decimal("2497.50"))]

@@ -125,7 +125,7 @@ def mail(effect: Effect, to: str, text: str) -> None:
 
 @app.every("0 3 * * *", zone="Europe/Berlin")
 def report(tx: Transaction) -> None:
-    sold = tx.first(Decimal, "SELECT decimal_sum(price) FROM orders WHERE state = 'paid' AND placed >= ?",
+    sold = tx.first(Decimal, "SELECT sum(decimal(price)) FROM orders WHERE state = 'paid' AND placed >= ?",
                     tx.now - timedelta(days=1))
     tx.effect(mail, "owner", f"Sold in the last day: {sold or 0}")
 
