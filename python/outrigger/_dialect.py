@@ -39,8 +39,8 @@ _IN_PLACE_OF_TYPES = {
     **dict.fromkeys(["INET", "CIDR", "MACADDR", "MACADDR8"], "String"),
 }
 _ARITHMETIC = {"+", "-", "*", "/", "%"}
-# A bracket after these words is no call, or a call that takes the text of a decimal as it is.
-_KEEP_DECIMALS = {"and", "or", "not", "in", "between", "case", "when", "then", "else", "cast", "typeof", "length"}
+# A bracket after these words is no call, or a call that takes the text of a time as it is.
+_KEEP_TIMES = {"and", "or", "not", "in", "between", "case", "when", "then", "else", "cast", "typeof", "length"}
 
 
 class _Uuid(types.Uuid[Any]):
@@ -77,8 +77,10 @@ class _DdlCompiler(SQLiteDDLCompiler):
         columns = {it.name.lower(): kinds.of(it) for it in table.c}
         for it in [*formulas, *(it.computed.sqltext for it in table.c if it.computed is not None)]:
             if isinstance(it, elements.TextClause) and (name := _misused_column(it.text, columns)):
-                kinds.refuse(f"SQLite would take {table.name}.{name} for a float or a plain text in: {it.text}. "
+                kinds.refuse(f"SQLite would take {table.name}.{name} for a number in: {it.text}. "
                              "Write this formula as an expression of the columns, and not as a text")
+        compiler: Any = self.sql_compiler
+        compiler.kinds.is_for_table = True
         return super().visit_create_table(create, **kw)
 
     def visit_create_index(self, create: Any, *more: Any, **kw: Any) -> str:
@@ -102,21 +104,20 @@ class _DdlCompiler(SQLiteDDLCompiler):
 
 
 def _misused_column(formula: str, columns: dict[str, Kind]) -> str | None:
-    """Returns an amount or a time that this SQL computes with, or an amount that a function takes its collation from."""
+    """Returns a time that this SQL computes with."""
     words, calls = ["", *(it[0].lower() for it in tokens(formula)), ""], [""]
     plain = [it for it in words if it not in ("(", ")")]
     at = -1  # In `plain`.
     for before, word in zip(["", *words], words):
         if word == "(":
-            calls.append(before if before.isidentifier() and before not in _KEEP_DECIMALS else "")
+            calls.append(before if before.isidentifier() and before not in _KEEP_TIMES else "")
         elif word == ")":
             calls = calls[:-1] or [""]
         else:
             at += 1
             kind, call = columns.get(name := word.strip('"`[]')), next(filter(None, reversed(calls)), "")
             is_operand = not call and _ARITHMETIC.intersection(plain[at - 1:at + 2])
-            if kind in (Kind.DECIMAL, *TEMPORAL) and is_operand or kind is Kind.DECIMAL and call and not any(
-                    it.startswith("decimal") for it in calls):
+            if kind in TEMPORAL and is_operand:
                 return name
     return None
 
@@ -152,6 +153,7 @@ class Dialect(SQLiteDialect):
         types.Numeric: decimals.Numeric, types.Float: types.Float, types.DateTime: _times.DateTime, types.Uuid: _Uuid})
     ischema_names = util.update_copy(SQLiteDialect.ischema_names, {"DECIMAL_TEXT": types.NUMERIC})
     describes_existing_tables = False  # See `Kinds.refuse`.
+    spells_out_amounts = False  # For the comparison of a model with a table of release 0.1.22.
 
     @classmethod
     def import_dbapi(cls) -> Any:

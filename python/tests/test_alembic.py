@@ -473,9 +473,80 @@ def test_formulas_of_an_earlier_release_give_no_migration() -> None:
     assert next_migration(app_with(first), models) == ""
 
 
-def test_inexact_formula_is_refused_only_in_a_table_that_is_written() -> None:
-    first = "CREATE TABLE t (a DECIMAL_TEXT COLLATE decimal, CHECK (a * 2 > 1))"
-    models = models_with(sa.Column("a", sa.Numeric), sa.CheckConstraint("a * 2 > 1"))
-    assert next_migration(app_with(first, "-- outrigger: has run 1"), models) == ""
-    with pytest.raises(TypeError, match="float"):
+def spelled_out(sql: str) -> str:
+    """Returns a computed amount as release 0.1.22 has written it."""
+    return f"(CAST({sql} AS TEXT) COLLATE decimal)"
+
+
+SUM = spelled_out("decimal_add(price, n)")
+WHOLE = "decimal_round(price, 0)"
+
+
+@pytest.mark.parametrize(
+    ("written", "same", "other"),
+    [
+        (f"{SUM} > 0", lambda a, n: a + n > 0, lambda a, n: a - n > 0),
+        (
+            spelled_out(f"decimal_add(decimal_mul(({SUM}), 2), 0)") + " > 0",
+            lambda a, n: (a + n) * 2 > 0,
+            lambda a, n: a + n * 2 > 0,
+        ),
+        (
+            spelled_out("decimal_div(n, 2)") + " < price",
+            lambda a, n: n / 2 < a,
+            lambda a, n: n // 2 < a,
+        ),
+        (
+            "price = " + spelled_out("decimal_round(price, 1)"),
+            lambda a, n: a == sa.func.round(a, 1),
+            lambda a, n: a == sa.func.round(a, 2),
+        ),
+        (
+            spelled_out(f"decimal_add(decimal_sub({WHOLE}, decimal_cmp({WHOLE}, price) > 0), 0)")
+            + " > 0",
+            lambda a, n: sa.func.floor(a) > 0,
+            lambda a, n: sa.func.ceil(a) > 0,
+        ),
+    ],
+)
+def test_check_with_decimal_functions_changes_only_with_its_model(
+    written: str, same: Any, other: Any
+) -> None:
+    first = (
+        "CREATE TABLE t (price DECIMAL_TEXT COLLATE decimal, n INTEGER, "
+        f"/* model */ CHECK ({written}))"
+    )
+
+    def migration(condition: Any, *earlier: str) -> str:
+        price, n = sa.Column("price", sa.Numeric), sa.Column("n", sa.Integer)
+        models = models_with(price, n, sa.CheckConstraint(condition(price, n)))
+        return next_migration(app_with(*earlier), models)
+
+    assert migration(same, first) == ""
+    second = migration(other, first)
+    assert "CREATE TABLE" in second and "AS TEXT" not in second
+    assert migration(other, first, second) == ""
+
+
+def test_index_with_decimal_functions_is_created_again_for_the_statements_of_today() -> None:
+    first = f"""CREATE TABLE t (price DECIMAL_TEXT COLLATE decimal, n INTEGER);
+        CREATE INDEX sums ON t /* model */ ({SUM});
+        CREATE INDEX dear ON t /* model */ (n) WHERE price > '9.50';"""
+    price, n = sa.Column("price", sa.Numeric), sa.Column("n", sa.Integer)
+    dear = sa.Index("dear", n, sqlite_where=price > Decimal("9.50"))
+    models = models_with(price, n, sa.Index("sums", price + n), dear)
+
+    second = next_migration(app_with(first), models)
+    assert re.findall(r"(DROP|CREATE) (\w+ \w+)", second) == [
+        ("DROP", "INDEX sums"),
+        ("CREATE", "INDEX sums"),
+    ]
+    assert next_migration(app_with(first, second), models) == ""
+
+
+def test_wrong_formula_is_refused_only_in_a_table_that_is_written() -> None:
+    first = "CREATE TABLE t (a DATE, CHECK (a + 2 > 1))"
+    models = models_with(sa.Column("a", sa.Date), sa.CheckConstraint("a + 2 > 1"))
+    assert next_migration(app_with(first), models) == ""
+    with pytest.raises(TypeError, match="for a number"):
         next_migration(app_with(), models)

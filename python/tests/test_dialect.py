@@ -112,6 +112,7 @@ EARLIER = select(ID, func.lag(TOTAL).over(order_by=ID).label("total")).subquery(
 LEDGER = sa.union_all(select(sa.literal(Decimal(0)).label("total")), select(TOTAL)).subquery()
 SIZE = sa.case((TOTAL - 20 > 0, "large"), else_="small")
 LISTED = sa.values(sa.column("total", sa.Numeric), name="it").data([(Decimal(9),), (Decimal(10),)])
+LONG = sa.cast(sa.literal('{"n": 12345678901234567.89}'), sa.JSON)
 DATA = sa.literal({"n": 10, "yes": True, "list": [1, 2], "no": "false"}, postgresql.JSONB)
 
 
@@ -127,6 +128,13 @@ DATA = sa.literal({"n": 10, "yes": True, "list": [1, 2], "no": "false"}, postgre
         (select(func.sum(func.nullif(TOTAL, 0))).where(ID == 2), [None]),
         (select(ID).order_by(SIZE, ID), [3, 4, 1, 2]),
         (select(ID).where(TOTAL - Decimal("0.4") == 9.1), [1]),
+        (select(-TOTAL % 3).order_by(ID), [-0.5, 0, -1, -1]),
+        (select(-TOTAL // 3).order_by(ID), [-4, 0, -9, -34]),
+        (select(sa.cast(TOTAL * TOTAL, sa.Numeric(6, 1))).where(ID == 1), [Decimal("90.3")]),
+        (select(sa.cast(ID, sa.Numeric) / 4).where(ID == 1), [0.25]),
+        (select(sa.cast(sa.literal(Decimal("1E-7")), sa.Text)), ["0.0000001"]),
+        (select(ID).where(sa.type_coerce(sa.cast(ID * 5, sa.Text), sa.Numeric) > 15), [4]),
+        (select(LONG["n"].as_numeric(30, 2)), [Decimal("12345678901234567.89")]),
         (select(0.5 * TOTAL).where(ID == 1), [4.75]),
         (select(ID).where(DUE + 3 * DAY < func.now() + 4.5 * DAY), [1]),
         (select(func.max(DUE) - func.min(DUE)), [3 * DAY]),
@@ -176,6 +184,23 @@ def test_division_and_rounding_are_exact(bills: Bills) -> None:
     assert row == (Decimal("67.25"), Decimal("44.83"))
 
 
+def test_product_keeps_its_zeros(bills: Bills) -> None:
+    [square] = bills.values(select(TOTAL * TOTAL).where(ID == 1))
+    assert str(square) == "90.2500"
+
+
+def test_column_of_another_driver_is_computed_exactly() -> None:
+    old = sa.Table("old", sa.MetaData(), sa.Column("price", sa.Numeric))
+    price = old.c.price
+    with sa.create_engine("sqlite+outrigger://").connect() as connection:
+        connection.exec_driver_sql("CREATE TABLE old (price NUMERIC)")
+        connection.exec_driver_sql("INSERT INTO old VALUES (0.1), (0.2), (10)")
+
+        assert connection.scalar(select(func.sum(price)).where(price < 1)) == Decimal("0.3")
+        assert connection.scalar(select(price / 4).where(price == Decimal(10))) == Decimal("2.5")
+        assert connection.scalar(select(price).where(price + Decimal("0.2") == Decimal("0.3")))
+
+
 def test_computed_value_is_rounded_to_its_column(bills: Bills) -> None:
     def work(tx: Transaction) -> Any:
         third = TOTAL * Decimal("0.333")
@@ -210,7 +235,6 @@ IS_2_0 = sa.__version__.startswith("2.0.")
 @pytest.mark.parametrize(
     ("statement", "advice"),
     [
-        (select(TOTAL % 3), r"func.floor"),
         # SQLAlchemy 2.0 gives a float the type of the Numeric beside it.
         *([] if IS_2_0 else [(select(TOTAL * 1.19), r'Decimal\("1.19"\)')]),
         (select(ID).limit(-1), "must not be negative"),
@@ -385,13 +409,39 @@ def table(*more: Any) -> sa.Table:
     return sa.Table("line", sa.MetaData(), *columns, sa.Column("due", sa.DateTime), *more)
 
 
-@pytest.mark.parametrize(
-    "formula", ["net + tax < 100", "(net) * 2 > 0", "coalesce(tax, 0) >= 0", "due - 1 > 0"]
-)
-def test_text_in_the_schema_that_computes_is_refused(program: Bills, formula: str) -> None:
+def test_text_in_the_schema_that_computes_with_a_time_is_refused(program: Bills) -> None:
+    formula = "due - 1 > 0"
     for it in sa.CheckConstraint(formula), sa.Column("it", sa.Boolean, sa.Computed(formula)):
         with pytest.raises(TypeError, match="as an expression of the columns"):
             sa.schema.CreateTable(table(it)).compile(engine(program.box))
+
+
+def test_text_in_the_schema_is_exact(program: Bills) -> None:
+    gross = sa.Column("gross", sa.Numeric(10, 2), sa.Computed("net * 1.19"))
+    line = table(gross, sa.CheckConstraint("net + coalesce(tax, 0) <= 0.3"))
+    with engine(program.box).connect() as connection:
+        line.create(connection)
+        connection.execute(line.insert(), {"net": Decimal("0.1"), "tax": Decimal("0.2")})
+        assert str(connection.scalar(select(gross))) == "0.12"
+
+        with pytest.raises(sa.exc.IntegrityError):
+            connection.execute(line.insert(), {"net": Decimal("0.31")})
+
+
+def test_index_on_a_computed_amount_serves_its_statements(program: Bills) -> None:
+    line = table()
+    product = line.c.net * line.c.tax
+    sa.Index("products", product, unique=True)
+    with engine(program.box).connect() as connection:
+        line.create(connection)
+        for net, tax in (2, 3), (3, 2):
+            insert = sqlite.insert(line).values(net=net, tax=tax)
+            connection.execute(insert.on_conflict_do_nothing([product]))
+        assert connection.scalar(select(func.count()).select_from(line)) == 1
+
+        search = select(line).where(product > 5)
+        sql = search.compile(connection, compile_kwargs={"literal_binds": True})
+        assert "SEARCH" in str(connection.exec_driver_sql(f"EXPLAIN QUERY PLAN {sql}").all())
 
 
 def test_expression_in_the_schema_is_exact(program: Bills) -> None:
@@ -405,6 +455,9 @@ def test_expression_in_the_schema_is_exact(program: Bills) -> None:
             line.insert(), {"net": Decimal("0.1"), "tax": Decimal("0.2"), "due": NOON}
         )
         assert str(connection.scalar(select(line.c.gross))) == "0.30"
+
+        with pytest.raises(sa.exc.IntegrityError):
+            connection.execute(line.insert(), {"net": Decimal("0.11"), "tax": Decimal("0.2")})
 
 
 def test_server_default_has_the_spelling_of_its_column(program: Bills) -> None:

@@ -8,8 +8,8 @@ Needs `outrigger` on the path. The long form:
     JUDGE_INPUTS=20000 JUDGE_SEED=7 pytest -s python/tests/test_judge_sql.py
 
 The databases differ on purpose in what is not drawn: the place of NULLs in an order that does not
-name it, the zeros at the end of a number, a quotient after its 16th digit, and a number that is
-too large for its column. An input that PostgreSQL refuses has no right answer, and is drawn again.
+name it, the zeros at the end of a number, and a number that is too large for its column. An input
+that PostgreSQL refuses has no right answer, and is drawn again.
 """
 
 import contextlib

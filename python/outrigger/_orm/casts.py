@@ -11,7 +11,7 @@ from sqlalchemy import types
 from sqlalchemy.sql import elements, visitors
 
 from . import guards
-from .decimals import Decimals, decimal
+from .decimals import Decimals
 from .kinds import DATED, TEMPORAL, TIMES, Call, Kind, Kinds, Sql, bare, is_bind, is_stored
 from .limits import bits_of
 from .times import Times, name_of
@@ -19,7 +19,8 @@ from .times import Times, name_of
 _WITH_DASHES = " || '-' || ".join(
     f"substr({{0}}, {place})" for place in ("1, 8", "9, 4", "13, 4", "17, 4", "21")
 )
-_CERTAIN_DIGITS = "iif(({0}) IS NULL, NULL, printf('%.15g', {0}))"
+# At level 14, the cast is exact only beside an amount.
+_CERTAIN_DIGITS = "decimal(0) + CAST(CAST({} AS REAL) AS NUMERIC)"
 # PostgreSQL lacks these functions, so a cast of their results means what it means in SQLite.
 _ONLY_IN_SQLITE = ("julianday", "unixepoch", "strftime")
 # The kinds that a column of this kind takes without a check, beside its own.
@@ -47,7 +48,7 @@ class Casts:
         if target is Kind.INTEGER:
             return self._within_bits(it, found, bits_of(self._kinds, type_))
         if target is Kind.DECIMAL and stored.precision is not None:
-            return guards.within_digits(found, stored.precision - (stored.scale or 0))
+            return Sql(f"CAST({{}} AS NUMERIC({stored.precision:d}, {stored.scale or 0:d}))", found)
         if target in (Kind.BOOLEAN, Kind.UUID) and found is None:
             # The node refuses a CAST to these types, because it makes a number of any text.
             is_same = self._kinds.of(it) is target
@@ -81,7 +82,8 @@ class Casts:
         if target is Kind.FLOAT and source in (Kind.TEXT, Kind.UNKNOWN) and has_guards:
             return Sql("CAST({} AS REAL)", guards.readable(it, target))
         if target is Kind.DECIMAL:
-            return self._decimals.converted(self._with_certain_digits(it), type_)
+            exact = Sql(_CERTAIN_DIGITS, it) if self.is_float(it) else it
+            return self._decimals.converted(exact, type_)
         if target is Kind.UUID and source is not Kind.UUID:
             return _without_dashes(guards.readable(it, target) if has_guards else it)
         if target is Kind.BOOLEAN and source is Kind.INTEGER:
@@ -99,17 +101,9 @@ class Casts:
         has_float = self._kinds.of(it) is Kind.FLOAT or self._kinds.comes_from_float(it)
         return has_float and self._kinds.has_guards
 
-    def _with_certain_digits(self, it: Any) -> Any:
-        if not self.is_float(it):
-            return it
-        is_amount = self._kinds.of(it) is Kind.DECIMAL
-        return Sql(_CERTAIN_DIGITS, Sql("CAST({} AS REAL)", it) if is_amount else it)
-
     def _as_integer(self, it: Any, source: Kind) -> Any:
         if source is Kind.DECIMAL:
-            whole = decimal("decimal_round({}, 0)", it)
-            guarded = guards.within_integers(whole) if self._kinds.has_guards else whole
-            return Sql("CAST({} AS INTEGER)", guarded)
+            return Sql("CAST({} AS INTEGER)", self._decimals.rounded(it))
 
         if self._kinds.has_guards and not (_is_written_for_sqlite(it) and source is not Kind.FLOAT):
             found = guards.integer(self._kinds, it)

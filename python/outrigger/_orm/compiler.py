@@ -7,9 +7,7 @@ several of these kinds.
 
 from __future__ import annotations
 
-import functools
 import re
-from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
 
@@ -20,7 +18,7 @@ from sqlalchemy.sql import elements, operators, selectable
 from . import guards, limits, texts, uuids
 from . import json as _json
 from .casts import Casts
-from .decimals import Decimals, collated, has_collation
+from .decimals import AMOUNT, Decimals, is_lookup
 from .kinds import (
     BETWEEN,
     DATED,
@@ -51,7 +49,6 @@ _COMPARISONS = {
     *(operators.eq, operators.ne, operators.in_op, operators.not_in_op, *_OF_ORDER),
     *(operators.is_distinct_from, operators.is_not_distinct_from),
 }
-_NUMBERS = (Kind.DECIMAL, Kind.INTEGER, Kind.FLOAT, Kind.BOOLEAN)
 _RESULT_TYPES: dict[Kind, Any] = {
     Kind.DECIMAL: types.Numeric(),
     Kind.CLOCK: types.Time(),
@@ -75,34 +72,7 @@ _DISTINCT_ON = (
 _INTEGERS = (types.Integer, types.BigInteger, types.SmallInteger)
 _DIVISIONS = (operators.truediv, operators.floordiv, operators.mod)
 _OWN_IN = re.compile(r"(?i)\s*(not\s+)?in\s*")  # As in `op("IN")`.
-_LAST_NAME = re.compile(r'( AS |\.)("(?:[^"]|"")*"|[^\W\d]\w*)$')
 _RANGE_WITH_OFFSET = re.compile(r"RANGE BETWEEN .*(?<!UNBOUNDED) (PRECEDING|FOLLOWING)")
-
-
-def _in_its_own_order(visit: Callable[..., str]) -> Any:
-    """SQLite would compare `CASE WHEN price - 1 > 0 THEN name END` with the collation `decimal`."""
-
-    @functools.wraps(visit)
-    def visit_with_collation(self: Compiler, it: Any, *more: Any, **kw: Any) -> str:
-        has_bounds = getattr(it, "operator", None) is operators.and_  # Of a BETWEEN.
-        is_part = kw.pop("outrigger_part", None) is it or kw.get("asfrom") or has_bounds
-        is_part = is_part or Call(it).name == "distinct"
-        if isinstance(it, (elements.Over, elements.FunctionFilter)):
-            # Nothing may stand between a function and its FILTER or its OVER.
-            kw["outrigger_part"] = it.element if isinstance(it, elements.Over) else it.func
-            is_part = is_part or not Call(it).name
-        sql = visit(self, it, *more, **kw)
-        if is_part or not has_collation(sql) or self.kinds.of(it) in _NUMBERS or _names_order(it):
-            return sql
-        return f"(({sql}) COLLATE BINARY)"
-
-    return visit_with_collation
-
-
-def _names_order(it: Any) -> bool:
-    """Whether the author has asked for a collation, or has called a decimal function."""
-    is_named = getattr(it, "operator", None) is operators.collate
-    return is_named or Call(it).name.startswith("decimal") or any(map(_names_order, choices(it)))
 
 
 def _needing_brackets(binary: Any) -> list[Any]:
@@ -131,8 +101,6 @@ class Compiler(SQLiteCompiler):
         self._amount_parameters: dict[str, Any] = {}
         # The keys of the parameters of `text()` that have no type.
         self.text_parameters: set[str] = set()
-        # The depth of each union, and its columns that mix amounts with integers.
-        self._unions: list[tuple[int, list[int]]] = []
 
         super().__init__(dialect, statement, *more, **kw)
 
@@ -143,13 +111,12 @@ class Compiler(SQLiteCompiler):
 
     def _finished(self, it: Any, sql: str) -> str:
         """Gives SQL that SQLAlchemy has written the form of its kind."""
-        if self.kinds.of(it) is Kind.DECIMAL:
-            return collated(sql)
+        if self.kinds.of(it) is Kind.DECIMAL and not self._decimals.is_amount(it):
+            return AMOUNT.format(sql)
         return padded(sql) if self._times.mixes_dates(it) else sql
 
     # Operators
 
-    @_in_its_own_order
     def visit_binary(self, binary: Any, *more: Any, **kw: Any) -> str:
         if kw.get("override_operator"):
             return super().visit_binary(binary, *more, **kw)
@@ -157,6 +124,7 @@ class Compiler(SQLiteCompiler):
             return self.process(found, **kw)
         if _OWN_IN.fullmatch(getattr(binary.operator, "opstring", "")):
             kw["outrigger_list"] = binary.right
+        kw["outrigger_lookup"] = binary.operator in _COMPARISONS and is_lookup(binary)
         kw["outrigger_in_brackets"] = _needing_brackets(binary)
         return self._finished(binary, super().visit_binary(found, *more, **kw))
 
@@ -180,7 +148,6 @@ class Compiler(SQLiteCompiler):
         sql = super().visit_is_false_unary_operator(element, operator, **kw)
         return _as_operand(element, sql, kw)
 
-    @_in_its_own_order
     def visit_expression_clauselist(self, clauselist: Any, **kw: Any) -> str:
         """Such as `a + b + c`."""
         if isinstance(found := self._for_operator(clauselist), Sql):
@@ -220,16 +187,16 @@ class Compiler(SQLiteCompiler):
             copy.clauses = tuple(map(self._casts.in_text, it.clauses))
         return copy
 
-    @_in_its_own_order
     def visit_neg_unary_operator(self, unary: Any, operator: Any, **kw: Any) -> str:
-        if (kind := self.kinds.of(unary)) in TEMPORAL:
-            # SQLAlchemy gives a negated column no label, and lets the column tell its type.
-            if add_to_result_map := kw.get("add_to_result_map"):
-                name = getattr(bare(unary.element), "name", None)
-                add_to_result_map(name, name, kw["result_map_targets"], unary.type)
-            return self.process(self._times.negated(unary.element), **kw)
-        sql = self.process(unary.element, **kw)
-        return collated(f"decimal_sub(0, {sql})") if kind is Kind.DECIMAL else f"-{sql}"
+        if (kind := self.kinds.of(unary)) not in (Kind.DECIMAL, *TEMPORAL):
+            return f"-{self.process(unary.element, **kw)}"
+
+        # SQLAlchemy gives a negated column no label, and lets the column tell its type.
+        if add_to_result_map := kw.get("add_to_result_map"):
+            name = getattr(bare(unary.element), "name", None)
+            add_to_result_map(name, name, kw["result_map_targets"], unary.type)
+        rules = self._decimals if kind is Kind.DECIMAL else self._times
+        return self.process(rules.negated(unary.element), **kw)
 
     def visit_exists_unary_operator(self, unary: Any, operator: Any, **kw: Any) -> str:
         return f"EXISTS {self.process(unary.element, **{**kw, 'outrigger_list': unary.element})}"
@@ -254,19 +221,16 @@ class Compiler(SQLiteCompiler):
 
     # Functions
 
-    @_in_its_own_order
     def visit_function(self, func: Any, *more: Any, **kw: Any) -> str:
         if (found := self._for_call(func)) is not func:
             return self.process(found, **kw)
         return super().visit_function(func, *more, **kw)
 
-    @_in_its_own_order
     def visit_funcfilter(self, funcfilter: Any, **kw: Any) -> str:
         if (found := self._for_call(funcfilter)) is not funcfilter:
             return self.process(found, **kw)
         return super().visit_funcfilter(funcfilter, **kw)
 
-    @_in_its_own_order
     def visit_over(self, over: Any, **kw: Any) -> str:
         if (found := self._for_call(over)) is not over:
             return self.process(found, **kw)
@@ -309,15 +273,14 @@ class Compiler(SQLiteCompiler):
         return self._times.call(call) if found is it else found
 
     def _extreme(self, call: Call) -> Sql:
-        """Unlike these functions of PostgreSQL, `max` and `min` give NULL for any NULL."""
+        """Level 14 lacks these functions, and `max` and `min` give NULL for any NULL."""
 
         def write(*parts: str) -> str:
             each = (f"coalesce({it}, {', '.join(parts)})" for it in (*parts, "NULL"))
-            values = map(collated, each) if self.kinds.of(call.whole) is Kind.DECIMAL else each
             name = "max" if call.name == "greatest" else "min"
-            return self._finished(call.whole, f"{name}({', '.join(values)})")
+            return self._finished(call.whole, f"{name}({', '.join(each)})")
 
-        return Sql(write, *call.arguments)
+        return Sql(write, *self._decimals.compared(call))
 
     def visit_extract(self, extract: Any, **kw: Any) -> str:
         if (found := self._times.extracted(extract)) is not extract:
@@ -364,7 +327,6 @@ class Compiler(SQLiteCompiler):
 
     # Choices
 
-    @_in_its_own_order
     def visit_case(self, clause: Any, **kw: Any) -> str:
         return self._finished(clause, super().visit_case(clause, **kw))
 
@@ -380,24 +342,15 @@ class Compiler(SQLiteCompiler):
             sql = guards.one_row(sql)
         return self._finished(grouping, sql) if is_value else sql
 
-    def visit_label(self, label: Any, *more: Any, **kw: Any) -> str:
-        """A column of a subquery or of a UNION has the collation of its expression."""
-        if isinstance(label.element, elements.BindParameter):
-            kw["outrigger_column"] = label.element
-        return super().visit_label(label, *more, **kw)
-
     def visit_bindparam(self, bindparam: Any, *more: Any, **kw: Any) -> str:
-        is_column = kw.pop("outrigger_column", None) is bindparam or kw.get("outrigger_values")
         sql = super().visit_bindparam(bindparam, *more, **kw)
-        return self._finished(bindparam, sql) if is_column else sql
+        has_mark = self._decimals.has_mark(bindparam) and not kw.get("outrigger_lookup")
+        return f"decimal({sql})" if has_mark else sql
 
     def visit_textclause(self, textclause: Any, *more: Any, **kw: Any) -> str:
         parameters = textclause._bindparams.values()
         self.text_parameters |= {it.key for it in parameters if it.type._isnull}
         return super().visit_textclause(textclause, *more, **kw)
-
-    def _render_values(self, element: Any, **kw: Any) -> str:
-        return super()._render_values(element, **{**kw, "outrigger_values": True})
 
     def render_literal_value(self, value: Any, type_: Any) -> str:
         """SQLAlchemy cannot write an interval into a check or an index of SQLite."""
@@ -406,16 +359,12 @@ class Compiler(SQLiteCompiler):
         return super().render_literal_value(value, type_)
 
     def visit_compound_select(self, cs: Any, *more: Any, **kw: Any) -> str:
-        is_flat = all(isinstance(it, selectable.Select) for it in cs.selects)
         mixed = []
         for at, column in enumerate(zip(*(it.selected_columns for it in selects(cs)))):
-            # The first part gives the column its collation, so even its NULL needs a type.
             kinds = {self.kinds.of(it) for it in column if not is_null(it)}
-            is_decimal = self.kinds.of(column[0]) is Kind.DECIMAL and len(kinds) == 1
-            is_mixed = Kind.DECIMAL in kinds and not is_decimal
-            if is_mixed and kinds <= {Kind.DECIMAL, Kind.INTEGER} and is_flat:
+            if Kind.DECIMAL in kinds and kinds <= {Kind.DECIMAL, Kind.INTEGER}:
                 mixed.append(at)
-            elif is_mixed or Kind.DATE in kinds and kinds & TIMES:
+            elif Kind.DECIMAL in kinds or Kind.DATE in kinds and kinds & TIMES:
                 name = name_of(max(kinds))
                 self.kinds.refuse(
                     f"SQLite cannot compare the values of a column that is {name} only in some "
@@ -423,23 +372,11 @@ class Compiler(SQLiteCompiler):
                 )
 
         is_result = not self.stack
-        self._unions.append((len(self.stack), mixed))
         sql = super().visit_compound_select(cs, *more, **kw)
-        self._unions.pop()
         for at in mixed if is_result else ():
             if self.kinds.of_type((column := self._result_columns[at]).type) is not Kind.DECIMAL:
                 self._result_columns[at] = column._replace(type=types.Numeric())
         return sql
-
-    def _compose_select_body(
-        self, text: str, select: Any, state: Any, columns: list[str], *more: Any
-    ) -> str:
-        """Makes amounts of the integers that a union mixes with amounts."""
-        depth, mixed = self._unions[-1] if self._unions else (0, [])
-        for at in mixed if len(self.stack) == depth + 2 else ():
-            value, label = _value_and_label(columns[at])
-            columns[at] = collated(value) + label
-        return super()._compose_select_body(text, select, state, columns, *more)
 
     def _add_to_result_map(self, keyname: Any, name: Any, objects: Any, type_: Any) -> None:
         declared = self.kinds.of_type(type_)
@@ -463,7 +400,6 @@ class Compiler(SQLiteCompiler):
 
     # Conversions
 
-    @_in_its_own_order
     def visit_cast(self, cast: Any, **kw: Any) -> str:
         value = _typed(cast.clause, cast.type)
         is_integer = {self.kinds.of(value), self.kinds.of_type(cast.type)} == {Kind.INTEGER}
@@ -604,13 +540,6 @@ class Compiler(SQLiteCompiler):
             values = [(key, _as_element(it)) for key, it in values]
         copy.update_values_to_set = self._stored_all(self.stack[-1]["selectable"], values)
         return super().visit_on_conflict_do_update(copy, **kw)
-
-
-def _value_and_label(column: str) -> tuple[str, str]:
-    """Divides the SQL of a selected column. A plain column gets its name as its label."""
-    if not (name := _LAST_NAME.search(column)):
-        return column, ""
-    return column[: name.start()] if name[1] == " AS " else column, f" AS {name[2]}"
 
 
 def _chosen_parameters(it: Any) -> list[Any]:

@@ -1,9 +1,11 @@
-"""What the dialect computes for `Numeric`. Each result is a text with the collation `decimal`."""
+"""What the dialect writes for `Numeric`: ordinary SQL, which the node makes exact for amounts.
+
+The node knows only the types of the tables. So the dialect marks as an amount what only the model calls `Numeric`.
+"""
 
 from __future__ import annotations
 
 import functools
-import itertools
 import re
 from collections.abc import Callable
 from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal, InvalidOperation
@@ -13,7 +15,6 @@ from sqlalchemy import types
 from sqlalchemy.sql import elements
 
 from .. import dbapi
-from .._values.parameters import tokens
 from .kinds import (
     CHOICES,
     EXACT_FUNCTIONS,
@@ -23,16 +24,33 @@ from .kinds import (
     Kinds,
     Sql,
     bare,
+    choices,
     is_bind,
-    is_null,
     is_stored,
     operands,
     others,
-    with_sides,
 )
 
 MAX_DIGITS = 10_000
-_FUNCTIONS = {"+": "decimal_add", "-": "decimal_sub", "*": "decimal_mul", "/": "decimal_div"}
+_MIXED = {Kind.DECIMAL, Kind.FLOAT}
+# It makes an amount of an integer, a text or a float, and leaves an amount as it is. At level 14, a cast to NUMERIC
+# would leave an integer an integer, and `decimal` would give a float its binary error.
+AMOUNT = "decimal_add({}, 0)"
+_WHOLE = "decimal_round({0}, 0)"
+# What the checks and computed columns of release 0.1.22 have. It is only compared with them, and never runs.
+_SPELLED_OUT = {
+    "+": "decimal_add({}, {})",
+    "-": "decimal_sub({}, {})",
+    "*": "decimal_mul({}, {})",
+    "/": "decimal_div({}, {})",
+    "negate": "decimal_sub(0, {})",
+    "round": "decimal_round({}, {})",
+    "abs": "ltrim({}, '-')",
+    "floor": f"decimal_sub({_WHOLE}, decimal_cmp({_WHOLE}, {{0}}) > 0)",
+    "ceil": f"decimal_add({_WHOLE}, decimal_cmp({_WHOLE}, {{0}}) < 0)",
+    "float": "CAST({} AS NUMERIC)",
+    "json": "json_extract({}, {})",
+}
 # These functions take the text of a decimal as it is.
 _OF_TEXTS = re.compile(
     r"count|sign|typeof|quote|length|concat\w*|group_concat|string_agg|aggregate_strings"
@@ -99,30 +117,13 @@ def rounding(write: Any, scale: int) -> Callable[[Any], str | None]:
     return write_rounded
 
 
-def collated(sql: str) -> str:
-    """A comparison then turns a number on its other side into a text, and compares the values."""
-    # It may be a float, which CAST alone would give 17 digits.
-    exact = sql if re.fullmatch(r"decimal_\w+\([^()]*\)", sql) else f"decimal_add({sql}, 0)"
-    return f"(CAST({exact} AS TEXT) COLLATE decimal)"
+def amount(it: Any) -> Sql:
+    return Sql(AMOUNT, it)
 
 
-def has_collation(sql: str) -> bool:
-    """Whether SQLite takes the collation of this expression from an amount somewhere in it."""
-    if "COLLATE decimal" not in sql:
-        return False
-    in_subquery = [False]
-    for word, following in itertools.pairwise(it[0] for it in tokens(sql)):
-        if word == "(":
-            in_subquery.append(in_subquery[-1] or following in ("SELECT", "WITH"))
-        elif word == ")":
-            in_subquery.pop()
-        elif (word, following) == ("COLLATE", "decimal") and not in_subquery[-1]:
-            return True
-    return False
-
-
-def decimal(template: str, *parts: Any) -> Sql:
-    return Sql(lambda *sql: collated(template.format(*sql)), *parts)
+def is_lookup(comparison: Any) -> bool:
+    """Whether a column meets only parameters. It converts them to its own type, and keeps its index."""
+    return is_stored(comparison.left) and all(map(is_bind, others(comparison)))
 
 
 class Decimals:
@@ -137,97 +138,132 @@ class Decimals:
             return 0
         return None if type_.scale is None else int(type_.scale)
 
-    def converted(self, it: Any, type_: Any) -> Sql:
-        if (scale := self.scale(type_)) is not None:
-            return decimal(f"decimal_round({{}}, {scale})", it)
-        return decimal("{}", it)
+    def _sql(self, operation: str, template: str, *parts: Any) -> Sql:
+        spellings = _SPELLED_OUT if self._kinds.dialect.spells_out_amounts else {}
+        return Sql(spellings.get(operation, template), *parts)
 
-    def comparable(self, it: Any) -> Any:
-        return it if self._is_collated(it) or is_null(it) else decimal("{}", it)
+    def is_amount(self, it: Any, trusts_columns: bool = True) -> bool:
+        """Whether the node takes what is compiled for this expression for an amount."""
+        if self._kinds.of(it := bare(it)) is not Kind.DECIMAL:
+            return False
+        if is_stored(it):
+            return trusts_columns
+        if parts := choices(it):
+            return any(self.is_amount(part, trusts_columns) for part in parts)
+        if isinstance(it, elements.BindParameter):
+            return self.has_mark(it)
+        is_conversion = isinstance(it, (elements.Cast, elements.Extract))
+        return bool(is_conversion or operands(it) or Call(it).name)
 
-    def _is_collated(self, it: Any) -> bool:
+    def has_mark(self, parameter: Any) -> bool:
+        """Whether a parameter, which is a text, gets `decimal(…)`. The schema has it as a plain text."""
+        is_one_text = not parameter.expanding and not parameter.type._has_bind_expression
+        is_amount = self._kinds.of(parameter) is Kind.DECIMAL and is_one_text
+        return is_amount and not parameter._is_crud and self._kinds.has_guards
+
+    def _exact(self, it: Any) -> Any:
+        """For a value to compute with. A column that another driver has created holds floats and integers.
+
+        Such a column compares rightly as it is, and a table that is being created has none.
+        """
+        return it if self.is_amount(it, self._kinds.is_for_table) else amount(it)
+
+    def _operands(self, parts: list[Any]) -> list[Any]:
+        """Beside an amount, the node needs no mark on a value whose type it sees."""
+
+        def is_plain(it: Any) -> bool:
+            is_seen = is_bind(it) or self._kinds.is_for_table and is_stored(it)
+            return is_seen and self._kinds.of(it) in (Kind.INTEGER, Kind.DECIMAL)
+
+        has_amount = any(not is_plain(it) or self.is_amount(it) for it in parts[:2])
+        found = [it if is_plain(it) else self._exact(it) for it in parts]
+        return found if has_amount else [amount(parts[0]), *found[1:]]
+
+    def converted(self, it: Any, type_: Any) -> Any:
+        if (scale := self.scale(type_)) is None:
+            return Sql("{}", self._exact(it))
+        return self.rounded(it, Sql(str(scale)))
+
+    def rounded(self, it: Any, scale: Any = None) -> Sql:
+        scale = Sql("0") if scale is None else scale
+        return self._sql("round", "round({}, {})", self._exact(it), scale)
+
+    def negated(self, it: Any) -> Sql:
+        return self._sql("negate", "(-{})", self._exact(it))
+
+    def of_json(self, it: Any) -> Any:
+        """`json_extract` would give a number only the digits of a float."""
+        digits = self._sql("json", """trim(nullif({} -> {}, 'null'), '"')""", it.left, it.right)
+        return self.converted(digits, it.type)
+
+    def _as_float(self, it: Any) -> Any:
+        """The node refuses to turn an amount into a float unless the statement says so."""
         is_given = isinstance(bare(it), (elements.BindParameter, elements.TypeCoerce))
-        return not is_given and self._kinds.of(it) is Kind.DECIMAL
-
-    def _as_number(self, it: Any) -> Any:
-        """The node refuses to turn a decimal into a float unless the statement says so."""
-        # The node keeps a cast to NUMERIC exact, except in the schema.
-        name = "REAL" if self._kinds.has_guards else "NUMERIC"
-        return Sql(f"CAST({{}} AS {name})", it) if self._is_collated(it) else it
+        is_bare = is_given and not self._kinds.has_guards  # As in existing tables.
+        if self._kinds.of(it) is not Kind.DECIMAL or is_bare:
+            return it
+        return self._sql("float", "CAST({} AS REAL)", it)
 
     def comparison(self, it: Any) -> Any:
-        def other(value: Any) -> Any:
-            if isinstance(value, elements.BindParameter) and self._kinds.of(value) is Kind.FLOAT:
-                return value._with_binary_element_type(types.Numeric())
-            is_subquery = it.operator.__name__.endswith("in_op") and value is it.right
-            return value if is_bind(value) or is_subquery else self.comparable(value)
-
-        # A column keeps its index. It converts a parameter to its own type.
-        keeps_left = is_stored(it.left) and all(map(is_bind, others(it)))
-        left = it.left if keeps_left else self.comparable(it.left)
-        return with_sides(it, left, [*map(other, others(it))])
+        if is_lookup(it) or any(map(self.is_amount, [it.left, *others(it)])):
+            return it
+        copy = it._clone()
+        copy.left = amount(it.left)
+        return copy
 
     def arithmetic(self, it: Any) -> Any:
         sign, parts, is_exact = SIGNS[it.operator], operands(it), self._kinds.of(it) is Kind.DECIMAL
-        if is_exact and Kind.FLOAT in map(self._kinds.of, parts):
+        kinds = {*map(self._kinds.of, parts)}
+        if is_exact and Kind.FLOAT in kinds or sign in ("//", "%") and kinds >= _MIXED:
             self._kinds.refuse(
                 f"the digits of a Numeric {sign} a float depend on the driver in PostgreSQL. Write "
                 'Decimal("1.19") or cast(…, Numeric) for the float, or cast the Numeric to Float'
             )
-        if is_exact and sign in _FUNCTIONS:
-            calls = functools.reduce(
-                lambda left, right: f"{_FUNCTIONS[sign]}({left}, {right})", ["{}"] * len(parts)
+        if is_exact:
+            template = "floor({} / {})" if sign == "//" else f"({{}} {sign} {{}})"
+            return functools.reduce(
+                lambda left, right: self._sql(sign, template, left, right), self._operands(parts)
             )
-            return decimal(calls, *parts)
-        has_decimal = Kind.DECIMAL in map(self._kinds.of, parts)
-        if has_decimal and sign in ("//", "%"):
-            self._kinds.refuse(
-                f"SQLite computes {sign} of a Numeric with floats or integers. "
-                "Use / and func.floor(), or compute it in Python"
-            )
+
         copy = it._clone()
         if isinstance(it, elements.BinaryExpression):
-            copy.left, copy.right = map(self._as_number, parts)
+            copy.left, copy.right = map(self._as_float, parts)
         else:
-            copy.clauses = tuple(map(self._as_number, parts))
+            copy.clauses = tuple(map(self._as_float, parts))
         return copy
+
+    def compared(self, call: Call) -> list[Any]:
+        """Returns the arguments of a function such as `max`."""
+        is_right = self._kinds.of(call.whole) is not Kind.DECIMAL or self.is_amount(call.whole)
+        return call.arguments if is_right else call.changed(amount)
 
     def call(self, call: Call) -> Any:
         name, arguments = call.name, call.arguments
         has_decimal = Kind.DECIMAL in map(self._kinds.of, arguments)
         is_exact = self._kinds.of(call.whole) is Kind.DECIMAL
-        if name == "sum" and is_exact:
-            return self._unless_empty(call, "{0}")
-        if name in EXACT_FUNCTIONS and has_decimal:
-            return self._exact(call)
-        if name in ("min", "max", "nullif") and is_exact:
-            arguments = call.changed(self.comparable)
+        if name == "sum" and is_exact or name in EXACT_FUNCTIONS and has_decimal:
+            return self._exact_call(call)
+
+        if name in ("min", "max", "nullif"):
+            arguments = self.compared(call)
         elif has_decimal and name not in CHOICES and not _OF_TEXTS.fullmatch(name):
             self._kinds.refuse(
                 f"SQLite computes {name}() of a Numeric as a float. Compute it in Python, "
                 "or write cast(…, Float) if a float is good enough"
             )
-            arguments = call.changed(self._as_number)
-        elif not is_exact:
+            arguments = call.changed(self._as_float)
+
+        is_known = name.startswith("decimal") or name in CHOICES and self.is_amount(call.whole)
+        needs_mark = is_exact and not is_known
+        if arguments is call.arguments and not needs_mark:
             return call.whole
         found = call.of(".".join([*call.function.packagenames, call.function.name]), *arguments)
-        return decimal("{}", found) if is_exact else found
+        return amount(found) if needs_mark else found
 
-    def _unless_empty(self, call: Call, template: str) -> Sql:
-        """`decimal_sum` of NULLs is 0. The template gets the sum and the count."""
-        values = call.changed(self.comparable)
-        parts = call.of("decimal_sum", *values), call.of("count", *values)
-        return decimal(f"CASE WHEN {{1}} THEN {template} END", *parts)
-
-    def _exact(self, call: Call) -> Sql:
-        value = call.arguments[0]
-        if call.name == "avg":
-            return self._unless_empty(call, "decimal_div({0}, {1})")
-        if call.name == "abs":
-            return decimal("ltrim(decimal_add({}, 0), '-')", value)
+    def _exact_call(self, call: Call) -> Any:
+        if call.name in ("sum", "avg"):
+            return call.of(call.name, *call.changed(self._exact))
         if call.name == "round":
-            scale = call.arguments[1] if call.arguments[1:] else Sql("0")
-            return decimal("decimal_round({}, {})", value, scale)
-        step, sign = ("sub", ">") if call.name == "floor" else ("add", "<")
-        whole = "decimal_round({0}, 0)"
-        return decimal(f"decimal_{step}({whole}, decimal_cmp({whole}, {{0}}) {sign} 0)", value)
+            return self.rounded(*call.arguments)
+        name = "ceil" if call.name == "ceiling" else call.name
+        return self._sql(name, f"{name}({{}})", self._exact(call.arguments[0]))

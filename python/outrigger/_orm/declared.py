@@ -45,6 +45,11 @@ class Declared:
             lenient: Any = type(dialect)()
             lenient.describes_existing_tables = True
             (table, indexes), refusal = _compiled(model, lenient), error
+        # An index gets no such form, because with the decimal functions it would serve no query.
+        before: Any = type(dialect)()
+        before.describes_existing_tables = before.spells_out_amounts = True
+        for it, old in zip(table.clauses, _compiled(model, before)[0].clauses):
+            it.value.spelled_out = old.value
         # Earlier releases have written most expressions as SQLAlchemy's own dialect does.
         with contextlib.suppress(sa.exc.CompileError):
             plain, plain_indexes = _compiled(model, sqlite.dialect())

@@ -100,6 +100,23 @@ def names_in(sql: str) -> frozenset[str]:
     return frozenset(_names(_items(sql)))
 
 
+def _unwrapped(items: Sequence[_Item]) -> list[_Item]:
+    """Removes what only gives an amount its type and its order, because that differs by release."""
+    found: list[_Item] = []
+    for it in items:
+        inner = it.inner or []
+        words = [part.word for part in inner]
+        if words == ["CAST", "(", "COLLATE", "DECIMAL"]:
+            found += _unwrapped((inner[1].inner or [])[:-2])  # Without AS TEXT.
+        elif words == ["(", "COLLATE", "BINARY"]:
+            found += _unwrapped(inner[0].inner or [])
+        elif found and found[-1].word == "DECIMAL_ADD" and words[-2:] == [",", "0"]:
+            found[-1:] = _unwrapped(inner[:-2])
+        else:
+            found.append(dataclasses.replace(it, inner=_unwrapped(inner)) if inner else it)
+    return found
+
+
 def _normal(items: Sequence[_Item], is_loose: bool = False) -> list[str]:
     """Gives the spellings of an expression one form.
 
@@ -132,7 +149,7 @@ def _bracketed(atoms: list[str]) -> str:
 def _call(name: str, arguments: list[list[str]], is_loose: bool) -> str:
     if is_loose and name == "cast" and arguments[0][-2:] == ["as", "text"]:
         return _bracketed(arguments[0][:-2])
-    if is_loose and (name == "decimal_round" or (name, arguments[1:]) == ("decimal_add", [["0"]])):
+    if is_loose and name == "decimal_round":
         return _bracketed(arguments[0])
     return f"{name}({', '.join(map(' '.join, arguments))})"
 
@@ -140,17 +157,25 @@ def _call(name: str, arguments: list[list[str]], is_loose: bool) -> str:
 @dataclasses.dataclass
 class Expression:
     exact: str = ""
+    unwrapped: str = ""
     loose: str = ""
     earlier: str | None = None  # Of a model: the loose form that an earlier release has written.
+    spelled_out: Expression | None = None  # Of a model: with the functions of release 0.1.22.
 
     @classmethod
     def of(cls, items: Sequence[_Item]) -> Expression:
-        return cls(_bracketed(_normal(items)), _bracketed(_normal(items, True))) if items else cls()
+        plain = _unwrapped(items)
+        exact, unwrapped, loose = _normal(items), _normal(plain), _normal(plain, True)
+        return cls(_bracketed(exact), _bracketed(unwrapped), _bracketed(loose)) if items else cls()
 
     def is_like(self, wanted: Expression, is_exact: bool) -> bool:
-        if is_exact:
-            return self.exact == wanted.exact
-        return self.loose in (wanted.loose, wanted.earlier)
+        before = wanted.spelled_out or wanted
+        if not is_exact:
+            return self.loose in (wanted.loose, wanted.earlier, before.loose)
+        # Release 0.1.22 has given each computed amount its collation, and no later release does.
+        if wanted.spelled_out and "collate decimal" in self.exact:
+            return self.unwrapped == before.unwrapped
+        return self.exact in (wanted.exact, before.exact)
 
 
 @dataclasses.dataclass

@@ -12,7 +12,6 @@ from sqlalchemy.sql import elements
 from .. import dbapi
 from .._values.parameters import tokens
 from .conversions import CLOCK, DAY, literal
-from .decimals import decimal
 from .kinds import Call, Kind, Kinds, Sql, bare, is_stored, operands, selects
 from .stored import INTEGER, NUMBER
 
@@ -177,22 +176,6 @@ def member(it: Any, type_: types.Enum) -> Sql:
         it,
         shows_value=True,
     )
-
-
-def within_integers(amount: Any) -> Sql:
-    """For an amount that is cast to an integer. CAST would give the largest one."""
-    return _within(amount, -(2**63) - 1, 2**63, _OVERFLOW)
-
-
-def within_digits(amount: Any, digits: int) -> Sql:
-    """`digits` are those before the point."""
-    problem = f"this Numeric must have at most {digits} digits before the point"
-    return _within(amount, f"-1e{digits}", f"1e{digits}", problem)
-
-
-def _within(amount: Any, below: int | str, above: int | str, problem: str) -> Sql:
-    is_beyond = f"decimal_cmp({{0}}, '{below}') <= 0 OR decimal_cmp({{0}}, '{above}') >= 0"
-    return decimal(f"decimal_add({{0}}, iif({is_beyond}, {failure(problem)}, 0))", amount)
 
 
 def within_bits(it: Any, bits: int) -> Sql:

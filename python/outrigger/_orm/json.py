@@ -35,7 +35,7 @@ def is_element(it: Any) -> bool:
 
 def element(kinds: Kinds, it: Any) -> Any:
     if (kind := kinds.of(it)) is Kind.DECIMAL:
-        return Decimals(kinds).converted(Sql("json_extract({}, {})", it.left, it.right), it.type)
+        return Decimals(kinds).of_json(it)
     return Sql(_ELEMENTS[kind], it.left, it.right) if kind in _ELEMENTS else it
 
 

@@ -67,7 +67,7 @@ CHOICES = {
     "nullif": slice(None),
     "iif": slice(1, None),
 }
-# The dialect computes these functions of a decimal exactly. Those of SQLite would return floats.
+# The node computes these functions of an amount exactly.
 EXACT_FUNCTIONS = ("avg", "round", "abs", "floor", "ceil", "ceiling")
 BETWEEN = (operators.between_op, operators.not_between_op)
 OF_TRUTHS = {"bool_or": "max", "bool_and": "min", "every": "min"}
@@ -243,6 +243,8 @@ class Kinds:
         # A check, an index or a computed column keeps the text that it has in existing tables.
         self.is_for_schema = is_for_schema
         self.has_guards = not is_for_schema
+        # Unlike an index, a check or a computed column need not have the text of any statement.
+        self.is_for_table = False
         # Each gets the value of its parameter at each run, because SQLAlchemy compiles only once.
         self.checks: list[tuple[Any, Callable[[Any], None]]] = []
 

@@ -19,7 +19,7 @@ from sqlalchemy.sql import elements, operators
 
 from .. import dbapi
 from . import guards
-from .decimals import decimal
+from .decimals import amount
 from .kinds import (
     CHOICES,
     DATED,
@@ -290,8 +290,8 @@ class Times:
         if field in FRACTIONAL_FIELDS:
             time = Sql("('1970-01-01 ' || {})", it.expr) if kind is Kind.CLOCK else it.expr
             if field == "second":
-                return decimal("substr({}, 18)", Sql(padded, time))
-            return decimal("decimal_mul({}, '0.000001')", self._microseconds(time))
+                return amount(Sql("substr({}, 18)", Sql(padded, time)))
+            return Sql("decimal_mul({}, '0.000001')", self._microseconds(time))
         if field == "quarter":
             return Sql("((strftime('%m', {}) + 2) / 3)", it.expr)
         if field in ("isodow", "isoyear", "week"):

@@ -237,6 +237,11 @@ _GROUPS: dict[str, list[Row]] = {
         *(("-", "Numeric", it, operator.sub) for it in _PAIRS),
         *(("*", "Numeric", it, operator.mul) for it in _PAIRS),
         *(("/", "Numeric", it, lambda a, b: a / func.nullif(b, 0, type_=b.type)) for it in _PAIRS),
+        *(
+            ("//", "Numeric", it, lambda a, b: a // func.nullif(b, 0, type_=b.type))
+            for it in _PAIRS
+        ),
+        *(("%", "Numeric", it, lambda a, b: a % func.nullif(b, 0, type_=b.type)) for it in _PAIRS),
         ("neg", "Numeric", ["Numeric"], operator.neg),
         *((it, "Numeric", ["Numeric"], getattr(func, it)) for it in _ROUNDINGS),
         ("round", "Numeric", ["Numeric"], func.round),
@@ -328,8 +333,6 @@ _GROUPS: dict[str, list[Row]] = {
     ],
     # The dialect does not list these, so it may refuse each of them.
     "other": [
-        ("%", "Numeric", ["Numeric", "Numeric"], operator.mod),
-        ("//", "Numeric", ["Numeric", "Integer"], operator.floordiv),
         ("* float", "Numeric", ["Numeric", "Float"], operator.mul),
         ("float *", "Float", ["Float"], lambda a: a * ROWS.c.numeric_1),
         ("sqrt", "Numeric", ["Numeric"], func.sqrt),
@@ -689,9 +692,6 @@ class Drawing:
 
     def apply(self, it: Operator, depth: int) -> Any:
         self.names.add((it.group, it.name))
-        # A quotient has at least as many digits as its operands, and PostgreSQL keeps the zeros
-        # at the end of a product. So only the quotients of plain values agree after 16 digits.
-        depth = 0 if it.name == "/" else depth
         return it.build(*(self.operand(kind, depth) for kind in it.operands))
 
     def statements(self) -> Input:
