@@ -17,10 +17,11 @@ from sqlalchemy.dialects.sqlite.base import (
 from sqlalchemy.sql import elements
 
 from . import dbapi
-from ._orm import decimals, uuids
+from ._orm import decimals
 from ._orm import times as _times
 from ._orm.compiler import Compiler
 from ._orm.kinds import TEMPORAL, Kind, Kinds
+from ._orm.limits import counted_key
 from ._orm.unlisted import stored_default
 from ._program.app import App
 from ._sandbox import Sandbox
@@ -83,6 +84,13 @@ class _DdlCompiler(SQLiteDDLCompiler):
         compiler.kinds.is_for_table = True
         return super().visit_create_table(create, **kw)
 
+    def visit_primary_key_constraint(self, constraint: Any, **kw: Any) -> Any:
+        sql, key = super().visit_primary_key_constraint(constraint, **kw), counted_key(constraint.table)
+        if not sql or key is None or self.type_compiler.process(key.type, type_expression=key) != "INTEGER":
+            return sql
+        columns, _, rest = sql.rpartition(")")
+        return f"{columns} AUTOINCREMENT){rest}"
+
     def visit_create_index(self, create: Any, *more: Any, **kw: Any) -> str:
         texts = [it.text for it in create.element.expressions if isinstance(it, elements.TextClause)]
         if re.search(r"(?i)\b(lower|upper)\s*\(", " ".join(texts)):
@@ -127,13 +135,6 @@ class _Context(SQLiteExecutionContext):
         if isinstance(self.compiled, Compiler) and self.compiled.kinds.checks:
             for values in self.compiled_parameters:
                 self.compiled.check_parameters(values)
-
-        rows: Any = self.parameters
-        has_text = isinstance(self.compiled, Compiler) and self.compiled.text_parameters
-        if has_text and any(isinstance(value, uuids.Untyped) for row in rows for value in row):
-            schema: Any = self.create_default_cursor().execute(uuids.TABLES)
-            spelling = uuids.Spelling(self.statement, schema)
-            self.parameters = [*map(spelling.of_row, rows)]
 
     def create_server_side_cursor(self) -> Any:
         """For `AsyncSession.stream`. The rows arrive at once all the same."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import functools
 import os
+import re
 import shutil
 import subprocess
 import sysconfig
@@ -25,6 +26,7 @@ from ._program.conversation import Request, read_request, send
 from ._program.zone import in_utc
 from ._values import carrier
 from ._values.arguments import encode
+from ._values.spellings import Speller
 from ._values.sql import rules_of
 from .dbapi import SandboxConnection
 
@@ -37,6 +39,7 @@ _START = datetime(2026, 1, 1, tzinfo=timezone.utc)
 # The node's advice for a statement that writes is meant for the command `outrigger sql`.
 _FOR_OPERATORS = "An admin can allow that with --write"
 _FOR_TESTS = "To prepare rows, use connect() of the sandbox"
+_KEEPS_SCHEMA = re.compile(r"(?i)\s*(SELECT|INSERT|UPDATE|DELETE|WITH|BEGIN)\b")
 
 
 @functools.cache
@@ -72,7 +75,7 @@ class Sandbox(Caller):
         path = os.pathsep.join([sysconfig.get_path("scripts"), os.environ.get("PATH", "")])
         if not (command := shutil.which("outrigger", path=path)):
             raise FileNotFoundError("the command outrigger is not on the PATH")
-        self._app, self._last = app, dict[str, Any]()
+        self._app, self._last, self._speller = app, dict[str, Any](), Speller()
         self._directory = tempfile.TemporaryDirectory()
         variables = os.environ | {"STARTED_WITH_OUTRIGGER_MIGRATED_TABLES": _migrated_tables()}
         # It ends with its input. Ctrl-C in a debugger must not end it.
@@ -119,7 +122,7 @@ class Sandbox(Caller):
             request.pop("amounts", None)  # An operator always gets them.
             return msgspec.json.decode(self._exchange(True, f"outrigger.sql {encode(request).decode()}", {}))
 
-        return Reader(ask, 0).sql(statement, *values)
+        return Reader(ask, 0, speller=self._speller).sql(statement, *values)
 
     def connect(self) -> SandboxConnection:
         """Returns a DB-API connection that may write and create tables. Commit before the next call of the app.
@@ -131,10 +134,12 @@ class Sandbox(Caller):
         ```
         """
         def ask(request: dict[str, Any]) -> Any:
+            if not _KEEPS_SCHEMA.match(request["sql"]):
+                self._speller.forget()
             self._order(execute=[request["sql"], request["values"]])
             return msgspec.json.decode(self._last["value"])
 
-        return SandboxConnection(Reader(ask, 0))
+        return SandboxConnection(Reader(ask, 0, speller=self._speller))
 
     @property
     def now(self) -> datetime:
@@ -216,6 +221,7 @@ class Sandbox(Caller):
         assert cinema.query(next_version.guest_of, 7) == "ann"
         ```
         """
+        self._speller.forget()
         self._order(app, start=[_declare(app), 0])
 
     def close(self) -> None:
@@ -257,7 +263,7 @@ class Sandbox(Caller):
         send(answers, order)
         with in_utc():
             while (request := read_request(requests.readline())).done is None:
-                (new_app or self._app)._run(request, requests, answers, report)
+                (new_app or self._app)._run(request, requests, answers, report, self._speller)
         done, known = request.done, {it["id"] for it in self._last.get("failed", ())}
         problems = [it["error"] for it in done.get("failed", ()) if it["id"] not in known]
         if "error" in done and new_app:  # The node's text names the workflow.

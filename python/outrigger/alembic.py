@@ -11,6 +11,7 @@ from __future__ import annotations
 import argparse
 import functools
 import pkgutil
+import re
 import sys
 
 import sqlalchemy as sa
@@ -31,6 +32,9 @@ __all__ = ["next_migration"]
 _SCHEMA = """SELECT coalesce(list.type, it.type), it.name, lower(it.tbl_name), it.sql
     FROM sqlite_schema it LEFT JOIN pragma_table_list list ON list.name = it.name AND it.type = 'table'
     WHERE it.sql NOT NULL AND it.tbl_name NOT GLOB 'sqlite_*' AND it.tbl_name NOT GLOB 'outrigger_*' ORDER BY it.rowid"""
+# The node rewrites a definition that computes with amounts. It creates this table for the first one.
+_HAS_WRITTEN = "SELECT 1 FROM sqlite_schema WHERE name = 'outrigger_definitions'"
+_WRITTEN = "SELECT stored, written FROM outrigger_definitions JOIN sqlite_schema ON stored = sql"
 
 
 def next_migration(app: App, metadata: MetaData, *, add_limits: bool = False) -> str:
@@ -44,7 +48,7 @@ def next_migration(app: App, metadata: MetaData, *, add_limits: bool = False) ->
 def _generate(app: App, metadata: MetaData, add_limits: bool = False) -> tuple[str, list[str]]:
     """Also returns notes on what differs from the models, and stays so."""
     with Sandbox(app) as sandbox, engine(sandbox).connect() as connection:
-        schema, migration = _Schema(connection), Migration()
+        schema, migration = _Schema(connection, _written(sandbox)), Migration()
         named = {it.name.lower(): it for it in metadata.tables.values() if it.name.lower() not in schema.without_models}
         models = {key: Declared.of(it, connection.dialect) for key, it in named.items()}
         keys = {key: it.table.key for key, it in models.items()}
@@ -53,6 +57,7 @@ def _generate(app: App, metadata: MetaData, add_limits: bool = False) -> tuple[s
         written = {key: it.table for key, it in models.items() if key not in changes}
         written |= {key: it.new for key, it in changes.items() if it.needs_rebuild or it.added}
         lost = [note for key, it in changes.items() for note in models[key].lost_counters(it.old, schema.next_number(it.old))]
+        lost += [note for key, it in changes.items() for note in models[key].reused_ids(it.new)]
         _write(migration, schema, models, changes)
         for key, model in models.items():
             if model.refusal and (key in written or any(it.sql in migration.statements for it in model.indexes)):
@@ -104,17 +109,32 @@ def _stop_at_users(migration: Migration, schema: _Schema, change: Change) -> Non
             migration.stop(reason, "Check it, or replace it in this migration")
 
 
+def _written(sandbox: Sandbox) -> dict[str, str]:
+    """Returns the author's text for each text that the node has rewritten. Only an operator may read that."""
+    return {stored: written for stored, written in sandbox.sql(_WRITTEN)} if sandbox.sql(_HAS_WRITTEN) else {}
+
+
+def _table(written: str, stored: str) -> Table:
+    """The node has made an amount of a `NUMERIC(10, 2)`, so that column has no floats to convert."""
+    table, columns = Table.read(written), Table.read(stored).columns
+    for key, column in table.columns.items():
+        if kind_of(column) == "inexact decimal" != kind_of(columns[key]):
+            column.type = re.sub(r"^\w+", "DECIMAL_TEXT", column.type) + " COLLATE decimal"
+    return table
+
+
 class _Schema:
     """What the app's migrations have created. Its keys are names in lower case."""
 
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, connection: Connection, written: dict[str, str]) -> None:
         self._run = connection.exec_driver_sql
         self._mentions = dict[str, frozenset[str]]()  # The names in each view and each trigger.
         self._inspector, self._alembic = sa.inspect(connection), MigrationContext.configure(connection).impl
         self.tables, self.indexes = dict[str, Table](), dict[str, Index]()
         self.triggers, self.searches, self._views = dict[str, list[str]](), dict[str, str](), list[str]()
         self.without_models = {"alembic_version"}
-        for kind, name, table, sql in self._run(_SCHEMA).all():
+        for kind, name, table, stored in self._run(_SCHEMA).all():
+            sql = written.get(stored, stored)
             if kind in ("view", "trigger"):
                 self._mentions[f"the {kind} {name}"] = names_in(sql)
             if kind == "trigger":
@@ -122,7 +142,7 @@ class _Schema:
             elif kind == "index":
                 self.indexes[name.lower()] = Index.read(sql)
             elif kind == "table" and name != "alembic_version":
-                self.tables[name.lower()] = Table.read(sql)
+                self.tables[name.lower()] = _table(sql, stored)
             else:
                 self.without_models.add(name.lower())
                 self._views += [name] * (kind == "view")

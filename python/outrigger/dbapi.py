@@ -126,6 +126,8 @@ class Connection:
         try:
             if isinstance(parameters, Mapping):
                 statement, parameters = by_position(statement, [parameters] if parameters else [])
+            if self._tables._values.has_exact_amounts:  # An old entry must write what it has written.
+                statement, parameters = self._tables._spelled(statement, parameters)
             values = [*map(self._tables._values.to_sql, parameters)]
             answer = self._tables._request({"sql": statement, "values": values, "amounts": True})
             self._statements.append(statement)

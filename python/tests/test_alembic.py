@@ -10,10 +10,11 @@ from typing import Any
 
 import pytest
 import sqlalchemy as sa
-from outrigger.alembic import main, next_migration
+from outrigger.alembic import _generate, main, next_migration
 from outrigger.sqlalchemy import engine
 from sqlalchemy.dialects import postgresql
 from support.cluster import dev
+from support.judge_postgres import Postgres
 
 from outrigger import App, Sandbox
 
@@ -550,3 +551,87 @@ def test_wrong_formula_is_refused_only_in_a_table_that_is_written() -> None:
     assert next_migration(app_with(first), models) == ""
     with pytest.raises(TypeError, match="for a number"):
         next_migration(app_with(), models)
+
+
+def id_after_a_deletion(db: sa.Connection, table: sa.Table) -> Any:
+    for _ in range(2):
+        db.execute(table.insert())
+    db.execute(table.delete().where(table.c.id == 2))
+    return db.execute(table.insert()).inserted_primary_key
+
+
+@pytest.mark.parametrize("kind", [sa.Integer, sa.BigInteger, sa.SmallInteger])
+def test_new_table_gives_no_id_out_twice(kind: Any, postgres: Postgres) -> None:
+    models = models_with(key(kind), sa.PrimaryKeyConstraint("id", name="named"))
+    with sa.create_engine(
+        postgres.url(postgres.new_database()), poolclass=sa.NullPool
+    ).begin() as db:
+        models.create_all(db)
+        expected = id_after_a_deletion(db, models.tables["t"])
+
+    app = app_with(first := next_migration(app_with(), models))
+    assert "CONSTRAINT named" in first and _generate(app, models) == ("", [])
+    with Sandbox(app) as box, engine(box).connect() as db:
+        assert id_after_a_deletion(db, models.tables["t"]) == expected
+
+
+def test_create_all_gives_no_id_out_twice() -> None:
+    models = models_with(key())
+    with Sandbox(app_with()) as box, engine(box).connect() as db:
+        models.create_all(db)
+        assert id_after_a_deletion(db, models.tables["t"]) == (3,)
+
+
+@pytest.mark.parametrize(
+    "models",
+    [
+        models_with(key(sa.Text)),
+        models_with(key(), sa.Column("other", sa.Integer, primary_key=True)),
+        models_with(sa.Column("id", sa.Integer, primary_key=True, autoincrement=False)),
+        models_with(key(), sqlite_with_rowid=False),
+        models_with(key(), sqlite_autoincrement=False),
+    ],
+)
+def test_key_that_does_not_count_gets_no_counter(models: sa.MetaData) -> None:
+    first = next_migration(app_with(), models)
+    assert "AUTOINCREMENT" not in first and _generate(app_with(first), models) == ("", [])
+
+
+@pytest.mark.parametrize(
+    "columns", ["id INTEGER NOT NULL, PRIMARY KEY (id)", "id INTEGER PRIMARY KEY"]
+)
+def test_existing_table_gets_the_counter_only_with_a_rebuild(columns: str) -> None:
+    first = f"CREATE TABLE t (note TEXT, {columns}); INSERT INTO t VALUES ('a', 7)"
+    sql, [note] = _generate(app_with(first), models_with(key(), sa.Column("note", sa.Text)))
+    assert sql == "" and '{"sqlite_autoincrement": True}' in note
+
+    for models in (
+        models_with(key(), sa.Column("note", sa.Text), sqlite_autoincrement=True),
+        models_with(key(), sa.Column("note", sa.Text, nullable=False)),
+    ):
+        second, notes = _generate(app_with(first), models)
+        assert notes == [] and _generate(app_with(first, second), models) == ("", [])
+        third = "DELETE FROM t; INSERT INTO t (note) VALUES ('b')"
+        assert rows_after("SELECT id FROM t", first, second, third) == [(8,)]
+
+
+def test_key_that_becomes_a_text_loses_its_counter() -> None:
+    first = next_migration(app_with(), models_with(key())) + "INSERT INTO t VALUES (7)"
+    second = next_migration(app_with(first), models_with(key(sa.Text)))
+    assert rows_after("SELECT id FROM t", first, second) == [("7",)]
+
+
+def test_generator_reads_what_the_author_has_written() -> None:
+    check, trigger = (
+        "CHECK (decimal_cmp(price, 0) >= 0)",
+        "WHEN new.price > '9' BEGIN SELECT 1; END",
+    )
+    models = models_with(key(), sa.Column("price", sa.Numeric(10, 2)))
+    first = next_migration(app_with(), models).replace("PRIMARY KEY", f"{check}, PRIMARY KEY")
+    first += f"CREATE TRIGGER dear AFTER INSERT ON t {trigger}; INSERT INTO t VALUES (1, '0.10')"
+    assert next_migration(app_with(first), models) == ""
+
+    models.tables["t"].c.price.nullable = False
+    second = next_migration(app_with(first), models)
+    assert check in second and trigger in second and "outrigger_" not in second
+    assert rows_after("SELECT price FROM t", first, second) == [("0.10",)]

@@ -345,8 +345,8 @@ def test_uuid_has_the_spelling_of_the_column_that_it_meets() -> None:
         listed = sa.text("key IN :keys").bindparams(sa.bindparam("keys", expanding=True))
         assert db.scalar(count.where(listed), {"keys": [uuid.uuid4(), key]}) == 3
 
-        uncertain = sa.text("key = coalesce(:key, key)")
-        with pytest.raises(TypeError, match="type_=Uuid"):
+        uncertain = sa.text("key = lower(:key)")
+        with pytest.raises(sa.exc.ProgrammingError, match=r"give bindparam\(\) a type"):
             db.execute(count.where(uncertain), {"key": key})
         typed = uncertain.bindparams(sa.bindparam("key", type_=sa.Uuid))
         assert db.scalar(count.where(typed), {"key": key}) == 3

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 import sqlalchemy  # noqa: F401 (Only a program with it can have models.)
 from outrigger._program.conversation import read_request
+from outrigger._values.spellings import Speller
 from support.pages import blocks
 from support.workflows import DAY
 
@@ -49,7 +50,8 @@ def run_bill(app: App, **request: Any) -> list[Any]:
     line = json.dumps({"op": "run", "kind": "command", "name": "bill", "args": {"at": NOON.isoformat()}, **request})
     replies = io.BytesIO(b'{"rows": [], "columns": [], "changes": 1}\n')
     answers = io.BytesIO()
-    app._run(read_request(line), replies, answers, lambda error, _: str(error))
+    (speller := Speller()).spelled("SELECT ?", [datetime.fromtimestamp(0, timezone.utc)], lambda _: [])  # It now knows that no table has a model.
+    app._run(read_request(line), replies, answers, lambda error, _: str(error), speller)
     return [*map(json.loads, answers.getvalue().splitlines())]
 
 

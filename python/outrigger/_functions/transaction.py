@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import random
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
@@ -19,6 +19,7 @@ from .._values.arguments import InvalidValue, describe, encode
 from .._values.keys import with_key
 from .._values.messages import message_name, write_message
 from .._values.parameters import by_position, is_record, places
+from .._values.spellings import Speller
 from .._values.sql import RULES, Values, rows_from_sql, rows_of
 from .asks import Asks
 
@@ -137,10 +138,11 @@ class Reader:
     _writes = 0  # How many requests have changed something.
 
     def __init__(self, ask: Asks | Callable[[dict[str, Any]], Any], time_ms: int,
-                 values: Values = RULES, note_time: Callable[[], None] = lambda: None) -> None:
+                 values: Values = RULES, note_time: Callable[[], None] = lambda: None,
+                 speller: Speller | None = None) -> None:
         self._asks = ask if isinstance(ask, Asks) else Asks(ask)
         self._time_ms, self._values = time_ms, values
-        self._note_time = note_time
+        self._note_time, self._speller = note_time, speller
 
     @property
     def now(self) -> datetime:
@@ -260,11 +262,20 @@ class Reader:
                 # An old entry must send the statement that it has sent, because a mark checks its text.
                 keeps_identity = self._values.has_exact_amounts
                 statement, values = by_position(statement, values, keeps_identity=keeps_identity)
+            if self._values.has_exact_amounts:
+                statement, values = self._spelled(statement, values)
             values = [*map(self._values.to_sql, values)]
 
         if self._values.has_exact_amounts:
             return {"sql": statement, "values": values, "amounts": True}
         return {"sql": statement, "values": values}
+
+    def _spelled(self, statement: str, values: Sequence[Any]) -> tuple[str, Sequence[Any]]:
+        """Without a speller of its own, it cannot know when a table changes, so it reads the schema each time."""
+        def read(select: str) -> list[Any]:
+            return rows_from_sql(self._answer({"sql": select, "values": []})["rows"])
+
+        return (self._speller or Speller()).spelled(statement, values, read)
 
     def _flush(self) -> None:
         if self._session:
@@ -304,8 +315,8 @@ class Transaction(Reader):
 
     def __init__(self, ask: Asks | Callable[[dict[str, Any]], Any], time_ms: int, index: int, seed: str | None,
                  plans: dict[Any, dict[str, Any]], caller: str | None = None,
-                 values: Values = RULES) -> None:
-        super().__init__(ask, time_ms, values)
+                 values: Values = RULES, speller: Speller | None = None) -> None:
+        super().__init__(ask, time_ms, values, speller=speller)
         self._seed, self._plans = seed, plans
         self.index = index  # Of its entry in the log.
         self.caller = caller  # The name in the client's token or certificate.

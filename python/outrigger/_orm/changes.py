@@ -74,6 +74,9 @@ def change_of(
             new.clauses.append(default)
         elif new.find("NOT NULL", key):
             change.unfilled.append(key)
+
+    if change.needs_rebuild:  # The counter then costs nothing.
+        change.new = new.with_counter(new.has_counter or model.counts)
     return change
 
 

@@ -15,7 +15,7 @@ from sqlalchemy import select, types, util
 from sqlalchemy.dialects.sqlite.base import SQLiteCompiler
 from sqlalchemy.sql import elements, operators, selectable
 
-from . import guards, limits, texts, uuids
+from . import guards, limits, texts
 from . import json as _json
 from .casts import Casts
 from .decimals import AMOUNT, Decimals, is_lookup
@@ -99,8 +99,6 @@ class Compiler(SQLiteCompiler):
         self._stored_parameters: dict[str, Any] = {}
         # The same with the parameter's own type, for those of which SQL makes an amount.
         self._amount_parameters: dict[str, Any] = {}
-        # The keys of the parameters of `text()` that have no type.
-        self.text_parameters: set[str] = set()
 
         super().__init__(dialect, statement, *more, **kw)
 
@@ -347,11 +345,6 @@ class Compiler(SQLiteCompiler):
         has_mark = self._decimals.has_mark(bindparam) and not kw.get("outrigger_lookup")
         return f"decimal({sql})" if has_mark else sql
 
-    def visit_textclause(self, textclause: Any, *more: Any, **kw: Any) -> str:
-        parameters = textclause._bindparams.values()
-        self.text_parameters |= {it.key for it in parameters if it.type._isnull}
-        return super().visit_textclause(textclause, *more, **kw)
-
     def render_literal_value(self, value: Any, type_: Any) -> str:
         """SQLAlchemy cannot write an interval into a check or an index of SQLite."""
         if isinstance(value, timedelta) and self.kinds.of_type(type_) is Kind.INTERVAL:
@@ -421,8 +414,6 @@ class Compiler(SQLiteCompiler):
                 found[name] = convert
             elif (own := self._amount_parameters.get(it.key)) is not None:
                 found[name] = amount_processor(self.kinds, own, found.get(name))
-            elif it.key in self.text_parameters and name not in found:
-                found[name] = uuids.marked
         return found
 
     def _note_amounts(self, value: Any, target: Any) -> None:

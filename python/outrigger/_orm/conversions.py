@@ -11,9 +11,9 @@ import json
 import re
 from typing import NamedTuple
 
+from .._values.model_columns import OWN_TYPE
 from .definitions import Column
 
-OWN_TYPE = "own type"  # The comment of a type whose stored values only the program understands.
 TRUE, FALSE = ("true", "t", "yes", "y", "on", "1"), ("false", "f", "no", "n", "off", "0")
 _KINDS = {
     "decimal": "DECIMAL_TEXT.*",

@@ -14,11 +14,12 @@ import sqlalchemy as sa
 from sqlalchemy.dialects import sqlite
 from sqlalchemy.schema import CreateIndex, CreateTable
 
-from .conversions import FALSE, OWN_TYPE, TRUE, kind_of, literal
+from .._values.model_columns import OWN_TYPE
+from .conversions import FALSE, TRUE, kind_of, literal
 from .decimals import Decimals, rounding
 from .definitions import Clause, Column, Expression, Index, Table, clause
 from .kinds import Kind, Kinds
-from .limits import counter_of, first_number, limit_of, problem_of_counter
+from .limits import counted_key, counter_of, first_number, limit_of, problem_of_counter
 
 # SQLite would turn some texts in such a column into numbers, so the node warns of these names.
 _BETTER_TYPES = {"UUID": "CHAR(32)", "JSONB": "JSON"}
@@ -67,7 +68,14 @@ class Declared:
         table.clauses = [with_stored_default(it, table) for it in table.clauses]
         for it in table.clauses:
             it.has_comment = it.kind in _WITH_COMMENT
+        # A table that exists is not rebuilt only for the counter, unless its model asks for that.
+        table = table.with_counter(bool(model.dialect_options["sqlite"]["autoincrement"]))
         return cls(model, table, indexes, columns, dialect, refusal)
+
+    @property
+    def counts(self) -> bool:
+        """Whether a new or a rebuilt table gets `AUTOINCREMENT`."""
+        return counted_key(self.model) is not None
 
     def creation(self) -> list[str]:
         """Returns the statements that create the table, and let its key count from the start of its sequence."""
@@ -77,12 +85,10 @@ class Declared:
             or counter_of(self.columns[key]) is None
             or problem_of_counter(self.columns[key])
         ):
-            return [self.table.sql(self.table.spelling)]
+            table = self.table.with_counter(self.table.has_counter or self.counts)
+            return [table.sql(table.spelling)]
 
-        others = [it for it in self.table.clauses if it.kind != "PRIMARY"]
-        table = dataclasses.replace(
-            self.table, clauses=[clause("PRIMARY KEY AUTOINCREMENT", key), *others]
-        )
+        table = self.table.with_counter(True)
         last = first_number(self.columns[key]) - 1
         start = f"INSERT INTO sqlite_sequence VALUES ({literal(table.name)}, {last})"
         return [table.sql(table.spelling), *([start] if last else [])]
@@ -107,6 +113,13 @@ class Declared:
                     f"For that, insert a row with the key {start - 1} in a migration"
                 )
         return notes
+
+    def reused_ids(self, table: Table) -> list[str]:
+        """Returns a note if the table, as the migration leaves it, lacks the counter."""
+        if not self.counts or table.has_counter or not table.rowid_column:
+            return []
+        advice = 'To rebuild it with a counter, give its model __table_args__ = {"sqlite_autoincrement": True}'
+        return [f"{table.name} gives the id of a deleted last row out again. {advice}"]
 
     def python_default(self, key: str) -> Clause | None:
         """Returns a `DEFAULT` that gives the existing rows what Python would give a new row."""

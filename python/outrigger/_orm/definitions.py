@@ -321,6 +321,21 @@ class Table:
     def has_counter(self) -> bool:
         return any("AUTOINCREMENT" in it.details for it in self.clauses)
 
+    def with_counter(self, is_wanted: bool) -> Table:
+        """Adds or removes `AUTOINCREMENT`, which SQLite allows only for the rowid."""
+        key, is_wanted = self.find("PRIMARY"), is_wanted and self.rowid_column is not None
+        if key is None or is_wanted == self.has_counter:
+            return self
+
+        if not is_wanted:
+            text = re.sub(r"(?i)\s+AUTOINCREMENT\b", "", key.text)
+        elif key.owner:
+            text = f"{key.text} AUTOINCREMENT"
+        else:
+            text = " AUTOINCREMENT)".join(key.text.rsplit(")", 1))
+        new = dataclasses.replace(key, text=text, details=key.details ^ {"AUTOINCREMENT"})
+        return dataclasses.replace(self, clauses=[new if it is key else it for it in self.clauses])
+
     def column_sql(self, key: str) -> str:
         column = self.columns[key]
         # After a constraint with a name, SQLite would report a limit under that name.

@@ -59,6 +59,16 @@ def counter_of(column: sa.Column[Any]) -> Any:
     return column.default if is_sequence else column.identity
 
 
+def counted_key(table: sa.Table) -> sa.Column[Any] | None:
+    """Returns the key that PostgreSQL would take from a sequence, which gives no number out twice.
+
+    SQLite does that only with AUTOINCREMENT. A model can do without by `sqlite_autoincrement=False`.
+    """
+    options = dict(table.dialect_kwargs)
+    is_wanted = options.get("sqlite_autoincrement", True) and options.get("sqlite_with_rowid", True)
+    return table.autoincrement_column if is_wanted and len(table.primary_key) == 1 else None
+
+
 def problem_of_counter(column: sa.Column[Any]) -> str | None:
     """Returns why SQLite cannot give this column the numbers that its model asks for."""
     if (counter := counter_of(column)) is None:

@@ -32,6 +32,7 @@ from .._values.arguments import Function, describe, short_text
 from .._values.keys import check_key
 from .._values.models import REFERENCE
 from .._values.names import Dropped, code_name, rename, rename_in_schemas
+from .._values.spellings import Speller
 from .._values.sql import rules_of
 from .._workflows import bytecode
 from .._workflows.replay import wake
@@ -306,11 +307,11 @@ class App:
         if sys.breakpointhook is sys.__breakpointhook__ and not os.environ.get("PYTHONBREAKPOINT"):
             sys.breakpointhook = _pass_breakpoint
         requests, answers = os.fdopen(reading, "rb"), os.fdopen(writing, "wb")
-        effects = None
+        effects, speller = None, Speller()
         while line := _next_line(requests):
             request = read_request(line)
             if request.op == "run":
-                self._run(request, requests, answers, report_error)
+                self._run(request, requests, answers, report_error, speller)
                 continue
             if request.op == "begin":
                 self._begin(request, effects := effects or ManyEffects(), answers)
@@ -365,16 +366,17 @@ class App:
             tables["flaws"] += bytecode.flaws(function)
         return tables
 
-    def _run(self, request: Request, requests: IO[bytes], answers: IO[bytes], report: Report) -> None:
+    def _run(self, request: Request, requests: IO[bytes], answers: IO[bytes], report: Report,
+             speller: Speller | None = None) -> None:
         run = Conversation(request, requests, answers, report)
-        call = functools.partial(self._call, request, run.asks, run.note_time)
+        call = functools.partial(self._call, request, run.asks, run.note_time, speller)
         # A workflow has its own traps, and an old entry must end as it did at first.
         if request.kind != "workflow" and not levels.runs_on_each_copy(request.kind, request.level):
             call = functools.partial(run_without_unawaited, request.name, call)
         run.finish(call)
 
     def _call(self, request: Request, ask: Asks | Callable[[dict[str, Any]], Any],
-              note_time: Callable[[], None] = lambda: None) -> bytes:
+              note_time: Callable[[], None] = lambda: None, speller: Speller | None = None) -> bytes:
         kind, name = request.kind, request.name
         if self._has_older_node and kind != "query" and not request.proof:
             levels.check_level_of_older_node(request.level)
@@ -402,13 +404,13 @@ class App:
             # Work that an earlier version has left must be kept, and not refused.
             raise (TypeError if request.work or kind == "step" else InvalidArguments)(f"{name}: {_text_of(error)}") from None
         if kind == "query":
-            db = Reader(ask, request.time_ms, values, note_time)
+            db = Reader(ask, request.time_ms, values, note_time, speller)
             return db._run(lambda: function(db, **args), it.write_result)
         # Each client can compute this seed, so it is only for runs that another run must equal.
         is_repeated = request.repeatable or levels.runs_on_each_copy(kind, request.level)
         seed = f"{self._cluster}/{request.index}/{request.work}" if is_repeated else None
         tx = Transaction(ask, request.time_ms, request.index, seed, self._plans, request.caller,
-                         values)
+                         values, speller)
         if kind == "step":
             return tx._run(lambda: function(tx, **args), lambda result: carrier.write_result(it, result, values))
         if kind != "outcome":

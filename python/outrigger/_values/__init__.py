@@ -2,6 +2,7 @@
 
 - `arguments`: the arguments and results of a program's functions
 - `sql`, `parameters`: the values and rows of SQL; named values and lists
+- `spellings`, `meetings`, `model_columns`, `syntax`: a UUID or a time for a model's column; which column it meets
 - `carrier`, `differences`, `tagged`, `unread`: lets a value arrive equal at another of the program's functions
 - `keys`, `messages`, `attributes`, `classes`: the key of an effect; messages and refusals of workflows, and their classes
 - `for_clients`: the attributes that a refusal brings to its client

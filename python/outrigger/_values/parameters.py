@@ -13,7 +13,7 @@ import msgspec
 _TOKEN = re.compile(
     r"""'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^]]*]?|--.*|/\*(?s:.*?)(?:\*/|\Z)|\?\d*|[:@$]\w+(?:::\w+)*|[\w$]+|\S""")
 _COMMA = re.compile(r"\s*,")
-_LISTS = (list, tuple, set, frozenset)
+LISTS = (list, tuple, set, frozenset)
 _MAX_VALUES = 32_766
 
 
@@ -58,8 +58,8 @@ def is_record(value: object) -> bool:
             or hasattr(value, "__pydantic_fields_set__"))
 
 
-def _is_compound(value: object) -> bool:
-    return isinstance(value, _LISTS) or is_record(value)
+def is_compound(value: object) -> bool:
+    return isinstance(value, LISTS) or is_record(value)
 
 
 def by_position(statement: str, values: Sequence[Any], keeps_identity: bool = False) -> tuple[str, Sequence[Any]]:
@@ -67,7 +67,7 @@ def by_position(statement: str, values: Sequence[Any], keeps_identity: bool = Fa
 
     With `keeps_identity`, a parameter that stands twice stays one, so it is an amount in both places or in none.
     """
-    if not any(map(_is_compound, values)):
+    if not any(map(is_compound, values)):
         return statement, values
     found = places(statement)
     is_named = len(values) == 1 and is_record(values[0]) and any(it.name for it in found)
@@ -82,8 +82,8 @@ def by_position(statement: str, values: Sequence[Any], keeps_identity: bool = Fa
     new_numbers: dict[int | str, int] = {}
     for place, value in zip(found, own):
         has_brackets, between, done = place.is_item, statement[done:place.start], place.end
-        if _is_compound(value) and (has_brackets or place.before[1] == "in"):
-            if is_record(value) or any(map(_is_compound, value)):
+        if is_compound(value) and (has_brackets or place.before[1] == "in"):
+            if is_record(value) or any(map(is_compound, value)):
                 raise TypeError("IN needs a list of plain values, and no rows or objects")
             placeholders = ", ".join("?" * len(value))
             flat += value
@@ -93,7 +93,7 @@ def by_position(statement: str, values: Sequence[Any], keeps_identity: bool = Fa
                     done = comma.end()
         else:
             # Users of sqlite3 pass all values as one list. That must not become JSON.
-            if (isinstance(value, _LISTS) and len(values) == 1 and not is_named
+            if (isinstance(value, LISTS) and len(values) == 1 and not is_named
                     and not place.before[0].startswith("json")):
                 raise TypeError("pass each value by itself. For a list, write IN (?), or json(?) for JSON text")
             has_brackets = True
@@ -105,10 +105,14 @@ def by_position(statement: str, values: Sequence[Any], keeps_identity: bool = Fa
                 flat.append(value)
                 new_numbers[identity] = len(flat)
         pieces += [between, placeholders if has_brackets else f"({placeholders})"]
-    if len(flat) > _MAX_VALUES:
+    check_count(flat)
+    return "".join(pieces) + statement[done:], flat
+
+
+def check_count(values: Sequence[Any]) -> None:
+    if len(values) > _MAX_VALUES:
         raise TypeError(f"a statement takes at most {_MAX_VALUES} values. "
                         "For a longer list, write IN (SELECT value FROM json_each(?))")
-    return "".join(pieces) + statement[done:], flat
 
 
 def _named(record: Any, place: _Place) -> Any:

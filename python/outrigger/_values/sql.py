@@ -111,11 +111,7 @@ class Values:
                             "astimezone(timezone.utc), and give whatever else you need a plain field")
 
     def _time(self, value: datetime) -> str:
-        if has_zone := value.utcoffset() is not None:
-            try:
-                value = value.astimezone(timezone.utc).replace(tzinfo=None)
-            except OverflowError:
-                raise InvalidValue(f"{value} is out of range in UTC") from None
+        has_zone, value = value.utcoffset() is not None, in_utc(value)
         text = value.isoformat(" ", "microseconds")
         if self.has_older_times:
             return f"{text}Z" if has_zone else text
@@ -137,6 +133,16 @@ _WITHOUT_EDITION = Values(is_strict=False)
 def rules_of(without_edition: bool) -> Values:
     """`without_edition`: the run belongs to a workflow that began without the edition."""
     return _WITHOUT_EDITION if without_edition else RULES
+
+
+def in_utc(value: datetime) -> datetime:
+    """Returns it without a zone. A time that has none counts as UTC."""
+    if value.utcoffset() is None:
+        return value
+    try:
+        return value.astimezone(timezone.utc).replace(tzinfo=None)
+    except OverflowError:
+        raise InvalidValue(f"{value} is out of range in UTC") from None
 
 
 def rows_of(answer: dict[str, Any]) -> list[tuple[Any, ...]]:
@@ -259,7 +265,7 @@ def _type_beside_model(kind: Any) -> info.Type:
 
 def _text_reader(rules: Values, kind: info.Type, column: str, declared: Any) -> Callable[[str], Any] | None:
     """Returns what must happen to a text before msgspec reads it as this type."""
-    def in_utc(text: str) -> str:
+    def with_zone(text: str) -> str:
         return f"{text}Z" if _WITHOUT_ZONE.fullmatch(text) else text
 
     def refuse(text: str) -> str:
@@ -280,7 +286,7 @@ def _text_reader(rules: Values, kind: info.Type, column: str, declared: Any) -> 
         return as_json if prepare is None else lambda text: prepare(as_json(text))
     for it in members:
         if isinstance(it, info.DateTimeType) and it.tz is not False and not rules.has_older_times:
-            return in_utc
+            return with_zone
         if isinstance(it, _BYTES) and rules.is_exact:
             return refuse
     return None

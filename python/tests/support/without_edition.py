@@ -3,21 +3,21 @@
 No new workflow begins so. The recorded data sets of these releases show that the node marks the real ones.
 """
 
-from typing import IO, Any
+from typing import Any
 from unittest import mock
 
-from outrigger._program.conversation import Report, Request
+from outrigger._program.conversation import Request
 
 from outrigger import App, Sandbox
 
 
 class WithoutEdition(Sandbox):
     def _order(self, new_app: App | None = None, /, **order: Any) -> None:
-        def run(request: Request, requests: IO[bytes], answers: IO[bytes], report: Report) -> None:
+        def run(request: Request, *more: Any) -> None:
             request.without_edition = True
             if request.workflow:
                 request.workflow.edition = None
-            App._run(app, request, requests, answers, report)
+            App._run(app, request, *more)
 
         if "start" in order:  # The node then guesses what is compensation, as it did for those.
             order["start"][0]["level"] = 14
