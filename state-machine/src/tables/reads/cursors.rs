@@ -151,6 +151,7 @@ impl Writer {
         let set_time = || sql.guard().deadline = Some(Instant::now() + QUERY_LIMIT);
         set_time();
         denial_of_joins(self.mode, text).map_or(Ok(()), |why| Err(rejected(why)))?;
+        advice::wrong_cast(text, &[]).map_or(Ok(()), |why| Err(rejected(why)))?;
         let rewritten = sql.with_amounts(self.mode, text, false, Vec::new)?;
         let text = Rewritten::text(rewritten.as_deref(), text);
         let mut statement = sql.guarded(self.mode, |_| sql.db.prepare(text))?;

@@ -1,7 +1,7 @@
 //! Says what to write in place of SQL from other databases.
 //!
 //! Most of it is an error, whose text gets the advice. What SQLite takes in silence, and gives another
-//! meaning, is refused in a new migration, and a cast also in a new statement. At older levels it is a warning, because an entry
+//! meaning, is refused in a new migration, and a cast or a modifier of a date also in a new statement. At older levels it is a warning, because an entry
 //! must keep its result.
 
 use std::collections::BTreeSet;
@@ -11,57 +11,135 @@ use protocol::machine::failure::one_line;
 use rusqlite::types::Value;
 
 use super::amounts::traps_in;
+use super::modifiers;
 use super::tokens::{Kind, Token, code, has_word, statements};
 use crate::os::mutex::locked;
 
-/// Tokens that follow each other, with `|` between alternatives; and what to write.
-const FOR_ERRORS: [(&str, &str); 23] = [
-    ("now (", "CURRENT_TIMESTAMP"),
+/// Its numbers are those of a random UUID, and it has the spelling that PostgreSQL and the packages give one. A default needs the brackets.
+const NEW_UUID: &str = "(printf('%08x-%04x-4%03x-%04x-%012x', random() & 0xffffffff, random() & 0xffff, random() & 0xfff, \
+                        random() & 0x3fff | 0x8000, random() & 0xffffffffffff))";
+/// Without `AUTOINCREMENT`, the id of the last row is given out again when that row is deleted.
+const COUNTED: &str = "INTEGER PRIMARY KEY AUTOINCREMENT";
+/// Unlike a comparison with `max()` or `min()`, these two are right for no rows, and for NULL.
+const FOR_ALL: &str = "FALSE NOT IN (SELECT t.x > y FROM …) for t.x > ALL (SELECT y FROM …), with your operator. \
+                       If the left side is an aggregate such as count(*), compute it in a subquery first";
+const FOR_ANY: &str = "TRUE IN (SELECT t.x > y FROM …) for t.x > ANY (SELECT y FROM …), with your operator. \
+                       If the left side is an aggregate such as count(*), compute it in a subquery first";
+
+/// Tokens that follow each other, with `|` between alternatives; and what to write. The first row that fits counts.
+///
+/// `python/tests/test_advice.py` runs what they say beside PostgreSQL.
+const FOR_ERRORS: [(&str, &str); 29] = [
     (
-        "gen_random_uuid|uuid_generate_v4|uuid (",
-        "lower(hex(randomblob(16))), or pass a UUID from the program",
+        "AT TIME ZONE",
+        "the time in UTC, and convert it in your program. SQLite knows no time zones, and a fixed offset such as '+1 hour' misses summer time",
     ),
-    ("to_char (", "strftime('%Y-%m', at) for a time, and format a number in your program"),
-    ("ROLLUP|CUBE (", "a UNION ALL with one GROUP BY for each level"),
-    ("WITHIN GROUP", "ORDER BY with LIMIT and OFFSET, or compute it in your program"),
-    (">|<|= ALL (", "a comparison with max() or min() of the subquery"),
-    ("date_trunc|extract|date_part|date_format (", "strftime('%Y-%m', at)"),
-    ("greatest|least (", "max(a, b) or min(a, b)"),
-    ("array_agg|json_agg|jsonb_agg (", "json_group_array(x)"),
-    ("to_tsvector|to_tsquery|plainto_tsquery (", "MATCH, on a table of FTS5"),
-    ("ANY (", "x IN (?), and pass a list"),
     (
-        "ILIKE",
-        "LIKE, which ignores the case of ASCII letters. For other letters, put both sides into unicode_lower(…)",
+        "now (",
+        "CURRENT_TIMESTAMP, which is a text in UTC with whole seconds. For the seconds between two times, write unixepoch(a) - unixepoch(b)",
     ),
-    ("INTERVAL", "datetime(at, '+1 day')"),
-    (": :", "a cast such as CAST(x AS TEXT)"),
+    ("gen_random_uuid|uuid_generate_v4|uuid (", NEW_UUID),
+    (
+        "to_char (",
+        "strftime('%Y-%m-%d %H:%M:%S', at) for 'YYYY-MM-DD HH24:MI:SS', and format a number in your program",
+    ),
+    ("ROLLUP|CUBE (", "a UNION ALL with one GROUP BY for each level, and none for the total"),
+    (
+        "WITHIN GROUP",
+        "SELECT min(x) FROM (SELECT x, cume_dist() OVER (ORDER BY x) AS part FROM t WHERE x IS NOT NULL) WHERE part >= 0.5 \
+         for percentile_disc(0.5). Compute percentile_cont, which interpolates, and mode in your program",
+    ),
+    ("< > ALL (", "x NOT IN (?) and pass a list, or x NOT IN (SELECT …)"),
+    ("! = ALL (", "x NOT IN (?) and pass a list, or x NOT IN (SELECT …)"),
+    (">|<|=|LIKE|ILIKE ALL (", FOR_ALL),
+    (
+        "date_trunc (",
+        "datetime(at, 'start of month'), also with year or day; datetime(at, 'start of day', '-6 days', 'weekday 1') for a week; \
+         or strftime('%Y-%m-%d %H:00:00', at) for an hour. The result is a text, so compare it with '2026-01-01 00:00:00', not with '2026-01-01'",
+    ),
+    (
+        "extract|date_part (",
+        "CAST(strftime('%m', at) AS INTEGER) for the month, with %Y for the year, %d for the day, %H for the hour, %M for the minute, \
+         %w for dow and %V for the week; or unixepoch(at, 'subsec') for the epoch",
+    ),
+    ("date_format (", "strftime('%Y-%m-%d %H:%M:%S', at), in which %M is the minute"),
+    (
+        "array_agg|json_agg|jsonb_agg (",
+        "json(nullif(json_group_array(x), '[]')), which is NULL for no rows. If x is JSON itself, pass json(x)",
+    ),
+    (
+        "to_tsvector|to_tsquery|plainto_tsquery (",
+        "MATCH, on a table of FTS5. It ignores no stop words, and finds other forms of an English word only with tokenize = 'porter'",
+    ),
+    (">|<|! = ANY|SOME (", FOR_ANY),
+    ("= ANY|SOME (", "x IN (?) and pass a list, or x IN (SELECT …)"),
+    (">|<|LIKE|ILIKE ANY|SOME (", FOR_ANY),
+    ("ILIKE", r"unicode_lower(x) LIKE unicode_lower(y) ESCAPE '\'"),
+    (
+        "INTERVAL",
+        "datetime(at, '+1 day'). For months and years, write datetime(at, '+1 month', 'floor'), or January 31 becomes a day in March. \
+         Both drop a fraction of a second, unless you add 'subsec'. For the seconds between two times, write unixepoch(a) - unixepoch(b)",
+    ),
+    (
+        ": :",
+        "a cast such as CAST(x AS TEXT), or date(x) for a date. CAST(x AS INTEGER) cuts the fraction of a float off, \
+         and gives 0 for a text that is no number",
+    ),
     (
         "FOR UPDATE|SHARE",
         "the statement without its lock, because commands run one after the other",
     ),
-    ("DISTINCT ON", "row_number() OVER (PARTITION BY …), or GROUP BY with max()"),
-    ("TRUNCATE", "DELETE FROM"),
-    ("AS IDENTITY", "INTEGER PRIMARY KEY"),
-    ("AUTO_INCREMENT", "INTEGER PRIMARY KEY"),
-    ("CREATE SEQUENCE", "INTEGER PRIMARY KEY AUTOINCREMENT"),
-    ("CREATE TYPE", "TEXT with CHECK (x IN ('a', 'b'))"),
-    ("ALTER COLUMN", "a new table, copy the rows, drop the old table, and rename the new one"),
-    ("ON DUPLICATE KEY", "ON CONFLICT (key) DO UPDATE"),
+    (
+        "DISTINCT ON",
+        "row_number() OVER (PARTITION BY k ORDER BY x NULLS LAST) in a subquery, and keep the rows where that is 1. \
+         For a descending order, write x DESC NULLS FIRST",
+    ),
+    (
+        "TRUNCATE",
+        "DELETE FROM t, which also fires the triggers and the ON DELETE of foreign keys. \
+         For RESTART IDENTITY, add DELETE FROM sqlite_sequence WHERE name = 't'",
+    ),
+    ("AS IDENTITY", COUNTED),
+    ("AUTO_INCREMENT", COUNTED),
+    ("CREATE SEQUENCE", COUNTED),
+    (
+        "CREATE TYPE",
+        "TEXT with CHECK (x IN ('a', 'b')). Such a column sorts and compares by the alphabet, not by the order of that list",
+    ),
+    (
+        "ALTER COLUMN",
+        "a new table, copy the rows, drop the old table, rename the new one, and create its indexes and triggers again",
+    ),
+    ("ON DUPLICATE KEY", "ON CONFLICT (key) DO UPDATE SET x = excluded.x"),
 ];
 
 /// Types of columns, and what is wrong with them.
-const TYPES: [(&str, &str); 4] = [
+const TYPES: [(&str, &str); 7] = [
     (
         "SERIAL|BIGSERIAL|SMALLSERIAL",
-        "numbers no rows, so they get NULL. Write INTEGER PRIMARY KEY",
+        "numbers no rows, so they get NULL. Write INTEGER PRIMARY KEY AUTOINCREMENT",
     ),
     (
         "DECIMAL|NUMERIC|MONEY",
         "keeps numbers as floats. For exact money, write TEXT COLLATE decimal",
     ),
-    ("UUID|JSONB|STRING|CITEXT", "turns a text such as '007' into a number. Write TEXT"),
-    ("TIMESTAMPTZ", "converts no zones, and compares texts. Write TEXT, and store times in UTC"),
+    ("STRING", "turns a text such as '007' into a number. Write TEXT"),
+    (
+        "UUID",
+        "turns a text such as '007' into a number. Write TEXT COLLATE NOCASE, and store each UUID with its hyphens",
+    ),
+    (
+        "JSONB",
+        "turns a text such as '1.0' into a number. Write TEXT CHECK (json_valid(x)). Such a column compares as a text, so compare its parts, as in x ->> 'a'",
+    ),
+    (
+        "CITEXT",
+        "minds the case of letters. Write TEXT COLLATE NOCASE, which ignores that of ASCII letters. For other letters, compare and index unicode_lower(x)",
+    ),
+    (
+        "TIMESTAMPTZ",
+        "converts no zones, and compares texts. Write TEXT, and store times in UTC, as datetime(x) gives them",
+    ),
 ];
 /// After one of these, a word such as `money` is a name, and no type.
 const NO_COLUMN: &str = "COLUMN|KEY|CONSTRAINT|NOT|CASE|SELECT|DISTINCT";
@@ -102,7 +180,9 @@ pub(crate) fn add(detail: &mut String, statement: &str) {
     }
     let is_unknown_function =
         detail.starts_with("no such function") || detail.starts_with("unknown function");
+    // At the end of a result, the text after INTERVAL counts as an alias.
     if !is_unknown_function
+        && !detail.eq_ignore_ascii_case("no such column: INTERVAL")
         && !detail.ends_with("syntax error")
         && !detail.starts_with("unrecognized token")
     {
@@ -134,10 +214,14 @@ fn fits_target(content: &[Token<'_>]) -> bool {
 fn in_expression(tokens: &[Token<'_>]) -> Option<&'static str> {
     let is_cast = |it: &Token<'_>| it.kind == Kind::Word && it.text.starts_with('$');
     if matches!(tokens, [a, b, ..] if is_cast(a) && b.is(&[":"])) {
-        Some("a cast of a parameter, such as $1::int, does nothing. Write CAST($1 AS INTEGER)")
+        Some(
+            "a cast of a parameter, such as $1::int, does nothing. Convert the value in your program, because even CAST($1 AS INTEGER) \
+             cuts the fraction of a float off, and gives 0 for a text that is no number",
+        )
     } else if begins_with(tokens, "CAST (") && fits_target(&tokens[2..]) {
         Some(
-            "CAST to a type such as DATE, UUID or BOOLEAN gives a number. Write date(x), CAST(x AS TEXT) or x <> 0",
+            "CAST to a type such as DATE, UUID or BOOLEAN gives a number. Write date(x), time(x), datetime(x) or json(x), and lower(x) for a UUID. \
+             For a boolean, write x <> 0 of a number, and lower(x) IN ('t', 'true', 'y', 'yes', 'on', '1') of a text",
         )
     } else {
         None
@@ -187,15 +271,17 @@ fn changes_nothing(cast: &[Token<'_>], values: &[Value]) -> bool {
 }
 
 /// Returns why a statement with these values could give a wrong result.
-pub(super) fn wrong_cast(statement: &str, values: &[Value]) -> Option<&'static str> {
+pub(crate) fn wrong_cast(statement: &str, values: &[Value]) -> Option<String> {
     let all = tokens_with_casts(statement);
-    tails(&all)
-        .find_map(|tokens| in_expression(tokens).filter(|_| !changes_nothing(tokens, values)))
+    let of_cast = tails(&all)
+        .find_map(|tokens| in_expression(tokens).filter(|_| !changes_nothing(tokens, values)));
+    of_cast.map(str::to_owned).or_else(|| modifiers::unreadable(statement))
 }
 
 pub(super) fn warn_of_statement(statement: &str) {
     let all = tokens_with_casts(statement);
-    for habit in tails(&all).filter_map(in_expression) {
+    let of_casts = tails(&all).filter_map(in_expression).map(str::to_owned);
+    for habit in of_casts.chain(modifiers::unreadable(statement)) {
         warn_once(&format!("in a statement of the program, {habit}"));
     }
 }
@@ -204,9 +290,7 @@ fn in_definition(tokens: &[Token<'_>]) -> Option<String> {
     if begins_with(tokens, "DEFAULT NOW") || begins_with(tokens, "DEFAULT ( now (") {
         return Some("a default of now gives no time. Write DEFAULT CURRENT_TIMESTAMP".to_owned());
     } else if begins_with(tokens, "DEFAULT ( gen_random_uuid|uuid_generate_v4|uuid (") {
-        return Some(
-            "a default cannot make a UUID. Write DEFAULT (lower(hex(randomblob(16))))".to_owned(),
-        );
+        return Some(format!("SQLite has no function that makes a UUID. Write DEFAULT {NEW_UUID}"));
     }
     let [before, column, kind, rest @ ..] = tokens else { return None };
     if !fits(before, "(|,|ADD|COLUMN") || column.kind == Kind::Sign || fits(column, NO_COLUMN) {
@@ -225,6 +309,7 @@ pub(crate) fn for_migration(sql: &str) -> Vec<String> {
     let mut found = Vec::new();
     for statement in statements(sql) {
         found.extend(traps_in(statement));
+        found.extend(modifiers::unreadable(statement));
         let is_of_rows = code(statement).take(4).any(|it| it.is(&["INSERT", "REPLACE"]));
         // The rows of a dump would take long.
         if is_of_rows && !has_word(statement, "cast") {

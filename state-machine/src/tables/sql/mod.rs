@@ -13,6 +13,7 @@ mod fixed_dates;
 pub(super) mod functions;
 mod guard;
 pub(super) mod live;
+pub(super) mod modifiers;
 mod old_levels;
 pub(super) mod parameters;
 mod savepoints;

@@ -187,7 +187,7 @@ fn what_stays_refused_says_what_to_write() {
         ("SELECT \"typo\"", "single-quotes"),
         ("SELECT now()", "CURRENT_TIMESTAMP"),
         ("SELECT v::text FROM t", "CAST"),
-        ("SELECT 1 FROM t WHERE v ILIKE 'a'", "LIKE, which"),
+        ("SELECT 1 FROM t WHERE v ILIKE 'a'", "LIKE unicode_lower(y)"),
         ("SELECT 1 FROM t WHERE id = 1 FOR UPDATE", "without its lock"),
         ("SELECT slug(v) FROM t", "code of an application"),
     ] {
