@@ -71,7 +71,8 @@ pub(crate) fn run(Export { file, from, until, cluster }: &Export) -> Result<Exit
         None => read_cluster(cluster, &body)?,
         Some(from) => read_past(from, *until, &body)?.0,
     };
-    export(&body, copy.path()).map_err(|error| anyhow!("nothing was exported: {error}"))?;
+    let notes =
+        export(&body, copy.path()).map_err(|error| anyhow!("nothing was exported: {error}"))?;
     empty_in_steps(work.path());
     let size = size_text(copy.as_file().metadata().map_err(failed)?.len());
     output.deliver(copy).map_err(failed)?;
@@ -79,6 +80,14 @@ pub(crate) fn run(Export { file, from, until, cluster }: &Export) -> Result<Exit
         eprint_line(&format!("Exported {moment} ({size})."));
     } else {
         print_line(&format!("Exported {moment} to {} ({size}).", file.display()))?;
+    }
+    if !notes.is_empty() {
+        eprint_line(
+            "So that any SQLite can read it, the file differs from your schema. A Sandbox gets the real schema back.",
+        );
+    }
+    for note in &notes {
+        eprint_line(&format!("  {note}"));
     }
     Ok(ExitCode::SUCCESS)
 }

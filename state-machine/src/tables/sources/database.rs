@@ -10,6 +10,7 @@ use super::choices::{Choices, find_table, lacks_table};
 use super::{MAX_ROW_BYTES, Slicer, SourceError, fault, too_large};
 use crate::tables::import::shape::{self, ROWID, Shape, listed};
 use crate::tables::sql::{Content, content_of, functions, has_word, is_damage, quoted};
+use crate::tables::tools::export::stored_views;
 
 /// An application can have collations of its own, as Android has `LOCALIZED`. Rows are read in their stored order, so any
 /// collation can stand in.
@@ -64,8 +65,9 @@ impl Database {
             }
             let mut database =
                 Self { db, name: name.to_owned(), parts: Vec::new(), rows: Vec::new() };
-            for table in shape::names(&database.db)? {
-                database.add_table(&table, schema, choices, notes)?;
+            let views = stored_views(&database.db)?;
+            for table in shape::names(&database.db)?.iter().filter(|name| !views.contains(name)) {
+                database.add_table(table, schema, choices, notes)?;
             }
             Ok(database)
         };
