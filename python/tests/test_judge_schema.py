@@ -15,7 +15,7 @@ import itertools
 import math
 import random
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from decimal import Decimal, InvalidOperation
 from typing import Any, NamedTuple
 
@@ -196,7 +196,7 @@ def is_same(came: Any, right: Any) -> bool:
         return False
 
 
-def compared(trial: Trial, answers: list[Rows]) -> Verdict:
+def compared(trial: Trial, answers: Sequence[Rows]) -> Verdict:
     for at, (step, came) in enumerate(zip(trial.steps, answers, strict=True)):
         pairs = [pair for pair in zip(came, step.right) if not all(map(is_same, *pair))]
         if pairs or len(came) != len(step.right):
