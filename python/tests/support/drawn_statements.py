@@ -419,9 +419,9 @@ class Drawing:
             using=lambda: f"{side('a')} {join} JOIN {side('b')} USING (k)",
             natural=lambda: f"{side('a')} NATURAL {join} JOIN {side('b')}",
         )
-        # Where `a` can lack a row, SQLite's own `a.*` has the key of `b`, and PostgreSQL's has NULL.
-        of_left = {"left": lambda: "a.*, of_b"} if join in ("INNER", "LEFT") else {}
-        listed = self.one_of("stars", all=lambda: "*", right=lambda: "b.*, of_a", **of_left)
+        listed = self.one_of(
+            "stars", all=lambda: "*", left=lambda: "a.*, of_b", right=lambda: "b.*, of_a"
+        )
         parts = [f"SELECT {listed} FROM {joined}"]
 
         if in_union:
