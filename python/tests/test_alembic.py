@@ -622,12 +622,14 @@ def test_key_that_becomes_a_text_loses_its_counter() -> None:
 
 
 def test_generator_reads_what_the_author_has_written() -> None:
+    """The node rewrites the type, the check and the trigger."""
     check, trigger = (
-        "CHECK (decimal_cmp(price, 0) >= 0)",
-        "WHEN new.price > '9' BEGIN SELECT 1; END",
+        "CHECK (price + 1 > 0)",
+        "WHEN new.price + 1 > 9 BEGIN SELECT 1; END",
     )
     models = models_with(key(), sa.Column("price", sa.Numeric(10, 2)))
     first = next_migration(app_with(), models).replace("PRIMARY KEY", f"{check}, PRIMARY KEY")
+    first = first.replace("DECIMAL_TEXT(10, 2) COLLATE decimal", "NUMERIC(10, 2)")
     first += f"CREATE TRIGGER dear AFTER INSERT ON t {trigger}; INSERT INTO t VALUES (1, '0.10')"
     assert next_migration(app_with(first), models) == ""
 
