@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 from support.cluster import dev, harness
-from support.pages import blocks
+from support.pages import ROOT, blocks
 
 from outrigger import (
     App,
@@ -20,11 +20,14 @@ from outrigger import (
     InvalidValue,
     Refused,
     Sandbox,
+    SqlError,
     Transaction,
+    dbapi,
 )
 
 TABLES = """CREATE TABLE lines (entry INTEGER, account TEXT, amount TEXT COLLATE decimal) STRICT;
     INSERT INTO lines VALUES (1, 'a', '0.10'), (1, 'b', '0.20')"""
+MANUAL = "docs/write/money.md"
 RENAMED = "SELECT sum(x) AS total FROM (SELECT amount AS x FROM lines)"
 
 
@@ -84,21 +87,53 @@ def test_float_is_not_read_as_a_decimal() -> None:
         in_command(lambda tx: tx.one(Decimal, "SELECT 0.1 + 0.2"))
 
 
+def table_of_the_manual(heading: str) -> list[list[str]]:
+    """Returns the cells of each row of the table that begins so."""
+    table = (ROOT / MANUAL).read_text().partition(f"\n| {heading} |")[2].partition("\n\n")[0]
+    rows = [row.strip("| ").split(" | ") for row in table.splitlines()[2:]]
+    assert len(rows) > 5
+    return [[cell.strip("`").replace("\\|", "|") for cell in row] for row in rows]
+
+
 def test_statements_of_the_manual_run() -> None:
-    wallets, accounts, casts, renamed, invoices = blocks("docs/write/money.md", "sql")
-    create, withdraw, total = accounts.splitlines()
+    schema, give_rebate, renamed = blocks(MANUAL, "sql")
 
     def work(tx: Transaction) -> list[Any]:
-        tx.sql("INSERT INTO accounts VALUES ('ann', ?)", Decimal("200.30"))
-        changes = [
-            tx.execute(withdraw, Decimal(amount), "ann") for amount in ("-5", "1000", "0.10")
-        ]
-        with pytest.raises(ConstraintFailed):
-            tx.sql("INSERT INTO wallets VALUES ('ann', ?)", 19.99 * 100)
-        assert tx.sql(casts, "-50.00") == [(0, "-1.50")]
-        return [changes, tx.one(str, total), tx.one(str, renamed)]
+        changes = [tx.execute(give_rebate, amount, "ann") for amount in ("-5", "10", "0.10")]
+        with pytest.raises(ConstraintFailed, match="over the limit"):
+            tx.sql("INSERT INTO lines VALUES ('bob', 1, 840.35, NULL)")
+        return [changes, tx.sql("SELECT * FROM invoices"), tx.one(str, renamed)]
 
-    assert in_command(work, wallets + create + invoices) == [[0, 0, 1], "195.20", "200.20"]
+    assert in_command(work, schema) == [[0, 0, 1], [("ann", "1.08")], "0.91"]
+
+
+def test_tables_of_the_manual_are_true() -> None:
+    def work(tx: Transaction) -> None:
+        def value_of(expression: str) -> str:
+            return str(tx.sql(f"SELECT {expression} FROM lines")[0][0])
+
+        for expression, value, _ in table_of_the_manual("`SELECT … FROM lines`"):
+            assert value_of(expression) == value, expression
+        for refused, _, instead in table_of_the_manual("refused"):
+            with pytest.raises(SqlError, match="Write"):
+                value_of(refused)
+            assert value_of(instead) != "None"
+
+    in_command(work, blocks(MANUAL, "sql")[0])
+
+
+def test_connection_of_a_test_creates_an_exact_schema() -> None:
+    with Sandbox(App("amounts", {"1": TABLES})) as box:
+        connection = box.connect()
+        connection.execute("CREATE TABLE fees (calls INTEGER, fee NUMERIC(8, 2) AS (calls * 0.00035))")
+        connection.execute("CREATE VIEW due AS SELECT sum(fee + amount) FROM fees, lines")
+        with pytest.raises(dbapi.Error, match=r"sqrt\(fee\) computes with floats"):
+            connection.execute("CREATE VIEW root AS SELECT sqrt(fee) FROM fees")
+        connection.execute("INSERT INTO fees VALUES (300)")
+        connection.commit()
+
+        assert box.sql("SELECT * FROM due") == [("0.52",)]
+        assert box.sql("SELECT name FROM sqlite_schema WHERE type = 'view'") == [("due",)]
 
 
 def test_rule_of_the_manual_keeps_debits_equal_to_credits() -> None:

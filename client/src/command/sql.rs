@@ -58,10 +58,16 @@ enum Note {
 }
 
 /// Returns the statement for `.tables` or `.schema`, as in the shell of SQLite. Each can have a pattern for LIKE.
-fn of_shell(command: &str) -> Result<String, CliError> {
+fn of_shell(command: &str, has_definitions: bool) -> Result<String, CliError> {
     let (word, pattern) = command.split_once(char::is_whitespace).unwrap_or((command, "%"));
     let (column, kinds, end) = match word {
         ".tables" => ("name", "type IN ('table', 'view')", "name"),
+        // SQLite stores a rewritten text for what computes with amounts.
+        ".schema" if has_definitions => (
+            "coalesce((SELECT written FROM outrigger_definitions WHERE stored = sql), sql) || ';'",
+            "sql NOT NULL",
+            "rowid",
+        ),
         ".schema" => ("sql || ';'", "sql NOT NULL", "rowid"),
         _ => {
             return Err(CliError::Usage(format!(
@@ -100,7 +106,9 @@ impl Sql {
             (format, _) => Style::Rows(format),
         };
         if let Some(command) = command {
-            read(client, &of_shell(command)?, style).await
+            let has_definitions = command.starts_with(".schema")
+                && super::own_tables::has_table(client, "outrigger_definitions").await?;
+            read(client, &of_shell(command, has_definitions)?, style).await
         } else if self.write {
             self.write(client, script, style).await
         } else {

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 use std::slice::from_ref;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use protocol::client::health::Health;
@@ -9,6 +10,7 @@ use protocol::client::operator::{Operator, Request};
 use protocol::client::schedules::Schedules;
 use protocol::compat::{MachineState, Role};
 use protocol::level::LevelStatus;
+use protocol::tables::FLOATS_QUERY;
 use protocol::tables::lineage::Lineage;
 use protocol::wall_clock_ms;
 use serde_json::{Value, json};
@@ -16,9 +18,12 @@ use serde_json::{Value, json};
 use super::error::CliError;
 use super::health::{self, Details, UNKNOWN};
 use super::output::{Report, row, table};
-use super::{effects, nodes, program};
+use super::{effects, nodes, own_tables, program};
 use crate::retry::Attempted;
 use crate::{Client, Endpoint, MemberStatus, NodeStatus, Options};
+
+/// The status must come quickly also from a cluster in trouble.
+const FLOATS_LIMIT: Duration = Duration::from_secs(1);
 
 impl Details {
     fn program_cell(&self) -> Option<String> {
@@ -93,8 +98,25 @@ pub(super) async fn of_all(client: &Client, is_check: bool) -> Result<Report, Cl
     let json = all.iter().map(|one| json_of_one(one, &members)).collect();
     let is_well = |told: &Details| told.is_ready() && told.warnings().next().is_none();
     let is_faulty = !all.iter().all(|(_, told)| told.as_ref().is_ok_and(is_well));
-    let report = Report::new(table_of_statuses(&all, &members), json);
+    let has_program = |told: &Details| told.is_ready() && told.program_cell().is_some();
+    let may_have_floats =
+        !is_check && all.iter().any(|(_, told)| told.as_ref().is_ok_and(has_program));
+    let floats = if may_have_floats { floats(client).await } else { None };
+
+    let report = Report::new(table_of_statuses(&all, &members, floats.as_deref()), json);
     Ok(report.with_exit_code((is_check && is_faulty).into()))
+}
+
+/// Returns what the schema computes with floats. That is no warning of a node, because a warning would hold up a deployment.
+async fn floats(client: &Client) -> Option<String> {
+    let ask = async {
+        // A program without tables would get the query as one of its own.
+        let leader = own_tables::leader(client).await.ok()?;
+        leader.call::<Option<Vec<String>>>(&Request::Calls, FLOATS_LIMIT).await.ok()??;
+        let answer = client.query(FLOATS_QUERY.into()).await.ok()?;
+        serde_json::from_slice(&answer.result).ok()?
+    };
+    tokio::time::timeout(FLOATS_LIMIT, ask).await.ok()?
 }
 
 /// Returns the members, for their names. A status without names is better than none.
@@ -186,7 +208,11 @@ fn lines_of(told: &Details, members: &[MemberStatus]) -> String {
     table(&rows)
 }
 
-fn table_of_statuses(statuses: &[Attempted<Details>], members: &[MemberStatus]) -> String {
+fn table_of_statuses(
+    statuses: &[Attempted<Details>],
+    members: &[MemberStatus],
+    floats: Option<&str>,
+) -> String {
     let answers: Vec<_> = statuses.iter().filter_map(|(_, told)| told.as_ref().ok()).collect();
     let has_program = answers.iter().any(|told| told.program_cell().is_some());
     let mut heads =
@@ -232,6 +258,9 @@ fn table_of_statuses(statuses: &[Attempted<Details>], members: &[MemberStatus]) 
     if let Some(line) = leaders.max_by_key(|told| told.status.term).and_then(|it| it.effects_line())
     {
         let _ = write!(text, "\n\nEffects: {line}");
+    }
+    if let Some(line) = floats {
+        let _ = write!(text, "\n\nAmounts: {line}");
     }
     let mut backups = Schedules::default();
     answers.iter().filter_map(|told| told.backups.clone()).for_each(|known| backups.merge(known));

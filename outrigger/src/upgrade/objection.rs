@@ -43,6 +43,9 @@ pub(super) enum Objection {
     /// With their names.
     #[error("the same call gives these effects another key, or none: {0}")]
     OtherKey(String),
+    /// With the names, and the SQL that mends it. Only a version with a migration is asked, so that no hot fix is held up.
+    #[error("the new migrations leave what computes an amount with floats: {0}")]
+    Floats(String),
     /// Such as `the migration 002_frozen`.
     #[error("the new version lacks {0}, which the running one has")]
     Lacks(String),
@@ -94,6 +97,9 @@ impl Objection {
                 "{self}. Their receiver would take a repetition for a new request, and might charge twice.\n\
                  The cluster keeps version {old}. Keep the key. If no earlier call can be repeated any more, `upgrade --force` passes it."
             ),
+            Self::Floats(_) => anyhow!(
+                "{self}The cluster keeps version {old}. Add that migration. If it has to wait, `upgrade --force` passes it."
+            ),
             Self::RolledBack => anyhow!(
                 "{self}, and the files of the program still have it.\nThe cluster keeps version {old}. Correct the files, or put the \
                  earlier ones back. If you want that version again, `upgrade --force` brings it back."
@@ -126,7 +132,7 @@ impl Objection {
             }
             Self::Differs => (text, Until::Accepted),
             Self::OtherKey(_) => (text, Until::Forced),
-            Self::Fails { .. } => (head(&text), Until::Forced),
+            Self::Fails { .. } | Self::Floats(_) => (head(&text), Until::Forced),
             Self::Breaks(lines) => {
                 let first = lines.lines().next().map_or_default(head);
                 (format!("{}. {first}", head(&text)), Until::Forced)

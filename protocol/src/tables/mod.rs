@@ -45,6 +45,8 @@ pub const SQL_QUERY: &str = "outrigger.sql";
 pub const OPENAPI_QUERY: &str = "outrigger.openapi";
 /// The query for the bytes that tables and indexes use. Free pages of the file do not count.
 pub const SIZE_QUERY: &str = "outrigger.size";
+/// The query for a sentence about the parts of the schema that compute an amount with floats. It is `null` if there are none.
+pub const FLOATS_QUERY: &str = "outrigger.floats";
 /// The kind of refusal for a name that the program does not have.
 pub const UNKNOWN_NAME: &str = "UnknownName";
 /// Stands for arguments or a result, for a client below the role `admin`.

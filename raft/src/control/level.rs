@@ -17,8 +17,13 @@ use crate::consensus::{Membership, NodeId};
 /// so no other node says this.
 pub(super) const HOLDS: Option<Level> = Some(0);
 
+/// How long a new cluster waits for the next level before it runs its program.
+const PATIENCE_MS: u64 = 3_000;
+
 #[derive(Debug, Default)]
 pub(crate) struct Levels {
+    /// The running time at which [`Self::is_rising`] has first been true.
+    rising_since_ms: Option<u64>,
     /// Whether an operator holds the level on this node.
     pub(crate) holds: Arc<AtomicBool>,
 }
@@ -38,6 +43,16 @@ impl Levels {
         if let Some(Raise::Due(level)) = self.next(view) {
             actions.propose.push(OwnEntry::Level(level));
         }
+    }
+
+    /// Whether the next level is about to come, as in a new cluster whose nodes are still starting their programs.
+    pub(super) fn is_rising(&mut self, view: &View<'_>) -> bool {
+        let is_near = match self.next(view) {
+            Some(Raise::Due(_)) => true,
+            Some(Raise::WaitsFor(waits)) => waits.iter().all(|(_, known)| *known != HOLDS),
+            Some(Raise::Unknown) | None => false,
+        };
+        is_near && view.now_ms() < *self.rising_since_ms.get_or_insert(view.now_ms()) + PATIENCE_MS
     }
 
     /// Returns the highest level to which this node lets the cluster rise.

@@ -65,7 +65,7 @@ impl Present<'_> {
         let unfit = newly_unfit(old, new).await;
 
         // The next entry runs the migrations. The old version gets it, too, so that both stay at the same entry.
-        let migration_time = migrate(new, pair.at).await?;
+        let migrated = migrate(new, pair.at).await?;
         let is_old_able = migrate(old, pair.at).await.is_ok();
         pair.at.last.index = pair.at.last.index.next();
 
@@ -83,7 +83,7 @@ impl Present<'_> {
             self.findings.comparison.first = first;
         }
         print(&self.findings.to_string());
-        show_migrations(migration_time);
+        show_migrations(migrated.as_ref());
 
         let tried = if can_try_waiting {
             Box::pin(pair.try_waiting(self.terms.limit)).await
@@ -91,7 +91,7 @@ impl Present<'_> {
             Tried { text: waiting::NOT_TRIED.to_owned(), ..Tried::default() }
         };
         print(&tried.text);
-        proven.and(self.decide(&unfit, &tried.broken))
+        proven.and(self.decide(&unfit, &tried.broken, migrated))
     }
 
     /// The old version cannot run on the data, and the new one may be the repair for that.
@@ -109,13 +109,13 @@ impl Present<'_> {
             return proven;
         }
         let unfit = unfit_work(new).await;
-        show_migrations(migrate(new, at).await?);
+        show_migrations(migrate(new, at).await?.as_ref());
         at.last.index = at.last.index.next();
 
         print(&Box::pin(waiting::try_alone(new, at, self.terms.limit)).await);
         match why {
             // The waiting work was fit for the old version, which only this release does not run.
-            Alone::NotAdmitted => proven.and(self.decide(&unfit, &[])),
+            Alone::NotAdmitted => proven.and(self.decide(&unfit, &[], None)),
             Alone::Fails(_) => proven,
         }
     }
@@ -169,7 +169,12 @@ impl Present<'_> {
     }
 
     /// A failure ends each upgrade. So does what breaks today's clients or waiting work, unless an author has saved a file.
-    fn decide(&self, unfit: &[Unfit], broken_work: &[String]) -> Result<(), Objection> {
+    fn decide(
+        &self,
+        unfit: &[Unfit],
+        broken_work: &[String],
+        migrated: Option<Migrated>,
+    ) -> Result<(), Objection> {
         let Findings { comparison, recorded_changes, .. } = &self.findings;
         if let Some(objection) = comparison.objection() {
             return Err(objection);
@@ -181,6 +186,8 @@ impl Present<'_> {
             return Err(Objection::OtherKey(effects));
         } else if let Some(objection) = self.findings.breaks(unfit, broken_work) {
             return Err(objection);
+        } else if let Some(floats) = migrated.map(|it| it.floats).filter(|it| !it.is_empty()) {
+            return Err(Objection::Floats(floats));
         }
         self.terms.admit(comparison.differences.different > 0 || recorded_changes.has_difference())
     }
@@ -208,8 +215,10 @@ async fn unfit_work(trial: &Trial) -> Vec<Unfit> {
 /// What the new migrations have done to the present data.
 struct Migrated {
     time: Duration,
-    /// A sentence for each table that loses rows on purpose.
-    removals: Vec<String>,
+    /// A sentence for each table that loses rows on purpose, and for the amounts that become exact.
+    remarks: Vec<String>,
+    /// See [`Objection::Floats`].
+    floats: String,
 }
 
 /// Commits the next entry, at which the migrations run, if there are any.
@@ -220,8 +229,8 @@ async fn migrate(trial: &Trial, at: Point) -> Result<Option<Migrated>, Objection
     let began = Instant::now();
     match trial.commit(at.last.index.0 + 1, &entry, at.level, WITHOUT_TIMERS).await {
         Ok(run) => {
-            let Logged { migrations, removals, .. } = Logged::of(&run.writes);
-            Ok(migrations.map(|_| Migrated { time: began.elapsed(), removals }))
+            let Logged { migrations, remarks, floats, .. } = Logged::of(&run.writes);
+            Ok(migrations.map(|_| Migrated { time: began.elapsed(), remarks, floats }))
         }
         Err(fault) => Err(Objection::Unusable(format!("fails on the present data:\n{fault}"))),
     }
@@ -233,10 +242,10 @@ fn as_next(entry: &Entry, at: Point) -> Subject<'_> {
     Subject { index, entry, caller: None, level: at.level, turn: WITHOUT_TIMERS }
 }
 
-fn show_migrations(migrated: Option<Migrated>) {
-    let Some(Migrated { time, removals }) = migrated else { return };
-    for removal in removals {
-        print(&format!("{removal}\n"));
+fn show_migrations(migrated: Option<&Migrated>) {
+    let Some(Migrated { time, remarks, .. }) = migrated else { return };
+    for remark in remarks {
+        print(&format!("{remark}\n"));
     }
 
     let seconds = time.as_secs_f64().max(0.1);

@@ -78,6 +78,7 @@ impl<L: Launcher> TablesMachine for WithTables<L> {
 
     fn answer_beside(&self, query: &TablesQuery) -> Option<oneshot::Receiver<QueryOutcome>> {
         if query.bytes == tables::WARNINGS_QUERY
+            || query.bytes == protocol::tables::FLOATS_QUERY
             || self.tables.refusal_of_query(&query.bytes).is_some()
         {
             // It is not worth the start of a process.

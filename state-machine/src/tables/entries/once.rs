@@ -19,9 +19,10 @@ use super::repeat::{self, Uncommitted, Unrepeated};
 use super::replay_check::Unproven;
 use super::{Tables, recorded_changes};
 use crate::machine::{CommandResult, Entry, MachineError, Position, is_work};
+use crate::tables::reads::wal;
+use crate::tables::schema::migrations::{self, floats};
 use crate::tables::sql::{Journal, Secret, Sql, disk, drawn_key, failure};
 use crate::tables::work::{self, Broken, End, Ran, Rules, Run, too_slow};
-use crate::tables::{reads::wal, schema::migrations};
 
 /// No further entry begins after so many bytes of results and writes (1 MiB).
 const BATCH_BYTES: usize = 1 << 20;
@@ -257,12 +258,20 @@ impl Once<'_> {
 
 fn migrate(tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
     tables.sql.guard().enter((index, time_ms), None, Some(Secret::default()));
+    let is_judged = tables.storage.is_scratch && tables.sql.semantics().rewrites_migrations;
+    let floats = is_judged.then(|| floats::Before::of(&tables.sql)).transpose()?;
     let ran = migrations::run_pending(&tables.sql, &tables.declaration, tables.checked_migrations)
         .map_err(|error| unmigrated(index, error))?;
+    let floats = floats.map(|before| before.report(&tables.sql)).transpose()?;
+
     with_journal(&tables.sql, |Journal { writes, .. }| {
-        writes.migrations = ran.migrations.into_iter().cloned().collect();
+        writes.migrations = ran.migrations;
         if tables.storage.is_scratch {
-            writes.removals = ran.removals;
+            writes.remarks = ran.removals;
+        }
+        if let Some(floats) = floats {
+            writes.remarks.extend(floats.changes);
+            writes.floats = floats.objection;
         }
         writes.key_of_migrations = drawn_key(&tables.sql.guard());
     });

@@ -9,7 +9,7 @@ use protocol::internal::SCRATCH_VARIABLE;
 use protocol::machine::MAX_RESULT_BYTES;
 use protocol::machine::failure::one_line;
 use protocol::tables::live::Reading;
-use protocol::tables::{Invocation, OPENAPI_QUERY, Refusal, SIZE_QUERY, SQL_QUERY};
+use protocol::tables::{FLOATS_QUERY, Invocation, OPENAPI_QUERY, Refusal, SIZE_QUERY, SQL_QUERY};
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -20,6 +20,7 @@ use super::{Database, cursors};
 use crate::machine::CommandResult;
 use crate::machine::tables::{QueryOutcome, TablesQuery, Unavailable};
 use crate::os::mutex::locked;
+use crate::tables::schema::migrations::floats::Inexact;
 use crate::tables::schema::{Declaration, openapi, schedules};
 use crate::tables::sql::{Failure, Mode, Sql, Words, is_damage};
 use crate::tables::work::numbers::micros;
@@ -88,7 +89,7 @@ impl Reader {
                 return Ok(Ok(CommandResult::Done(lines.collect::<String>().into())));
             }
             Ok(query)
-                if [SQL_QUERY, SIZE_QUERY].contains(&query.name)
+                if [SQL_QUERY, SIZE_QUERY, FLOATS_QUERY].contains(&query.name)
                     || declaration.queries.contains_key(query.name) =>
             {
                 query
@@ -109,6 +110,9 @@ impl Reader {
                 return statement(&database, sql, args, time_ms, limit);
             } else if *name == SIZE_QUERY {
                 return Ok(Ran::Ended(End::Value(used_bytes(sql)?.to_string().into())));
+            } else if *name == FLOATS_QUERY {
+                let warning = Inexact::warning(&Inexact::all(sql)?);
+                return Ok(Ran::Ended(End::Value(json!(warning).to_string().into())));
             }
             let run = Run::new(Kind::Query, name, args, (index, time_ms));
             let mut answers = Answers::new(sql, &run, cluster, limit);

@@ -109,6 +109,13 @@ impl Migration {
     pub(crate) fn text(&self) -> String {
         self.sql.trim_start_matches('\u{feff}').trim().replace("\r\n", "\n")
     }
+
+    /// Returns the line of its file in which [`Self::text`] begins.
+    pub(crate) fn first_line(&self) -> usize {
+        let blank =
+            self.sql.chars().take_while(|letter| letter.is_whitespace() || *letter == '\u{feff}');
+        1 + blank.filter(|letter| *letter == '\n').count()
+    }
 }
 
 /// Only for the description of the routes.

@@ -8,10 +8,17 @@
 //! earlier releases have run such migrations, and each new copy must repeat that. So [`CheckedMigrations`] says which
 //! ones are checked, and a check only refuses: it never changes what a migration does.
 //!
+//! The leader [rewrites](exact) the checked ones to be exact for amounts, and the other copies run what the log has.
+//!
 //! No migration can be taken back. So the new ones are also refused if they [lose something](losses) without saying so, or leave
 //! [a view or a trigger that does not work](unusable).
 
+mod authored;
+mod exact;
+#[cfg(test)]
+mod exact_tests;
 mod flaws;
+pub(crate) mod floats;
 mod foreign;
 mod losses;
 #[cfg(test)]
@@ -38,13 +45,20 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, params};
 use tracing::warn;
 use xxhash_rust::xxh3::xxh3_128;
 
+use self::authored::Authored;
+pub(crate) use self::authored::rewritten_numbers;
+use self::exact::Rewriter;
+pub(crate) use self::exact::run_alone;
 use self::losses::Losses;
+use self::statements::{Script, Texts};
 use super::CheckedMigrations;
 use super::declaration::{Declaration, Stray};
 use crate::machine::MachineError;
 use crate::tables::import;
 use crate::tables::sql::disk::file_of;
-use crate::tables::sql::{Failure, MAX_VALUE_BYTES, Migration, Mode, Sql, advice, failure};
+use crate::tables::sql::{
+    ExactMigration, Failure, MAX_VALUE_BYTES, Migration, Mode, Sql, advice, failure, has_word,
+};
 
 /// For `state-machine`: its cluster has had the checks of migrations from its beginning.
 pub const CHECKED_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_CHECKED_MIGRATIONS";
@@ -89,15 +103,16 @@ pub(crate) struct Pending<'a> {
     checked: &'a [Migration],
     /// So many of the first run with their down sections, as they did in earlier releases.
     whole: usize,
-    /// Whether a trap among the amounts refuses a checked migration. Before its entry is known, it can only be a warning.
-    is_strict: bool,
+    /// So many of the first run as they are written, or as the log has them. The others are rewritten for amounts.
+    as_written: usize,
     /// Whose tables they meet, if it is certain that no earlier release has run the checked ones there.
     switch: Option<CheckedMigrations>,
 }
 
 /// The migrations that have just run.
-pub(crate) struct Ran<'a> {
-    pub(crate) migrations: Vec<&'a Migration>,
+#[derive(Default)]
+pub(crate) struct Ran {
+    pub(crate) migrations: Vec<Migration>,
     /// A sentence for each table from which they have removed rows on purpose.
     pub(crate) removals: Vec<String>,
 }
@@ -145,11 +160,11 @@ pub(crate) fn admit(
 }
 
 /// Call it first in a transaction. The guard has the entry at which they run, and `sql` has its level.
-pub(crate) fn run_pending<'a>(
-    sql: &'a Sql,
-    declaration: &'a Declaration,
+pub(crate) fn run_pending(
+    sql: &Sql,
+    declaration: &Declaration,
     checked_migrations: CheckedMigrations,
-) -> Result<Ran<'a>, MachineError> {
+) -> Result<Ran, MachineError> {
     let is_new =
         checked_migrations == CheckedMigrations::ByLevel && sql.semantics().checks_migrations;
     let is_first = count_done(&sql.db).map_err(failure(DOING))? == 0;
@@ -157,24 +172,31 @@ pub(crate) fn run_pending<'a>(
     if is_new && is_first {
         refuse_strays(declaration)?;
     }
-    let mut pending =
+    let pending =
         Pending::of(sql, declaration, if is_new { 0 } else { checked_migrations.unchecked() })?
             .at_switch(checked_migrations);
     // Only here is the level certain. A node that starts may have to repeat what an earlier release has admitted.
     if sql.semantics().refuses_traps {
         pending.checked.iter().try_for_each(refuse_traps)?;
-        pending.is_strict = true;
     }
-    let removals = pending.apply(Some(LIMIT))?;
-    Ok(Ran { migrations: pending.all().collect(), removals })
+    Ok(pending.apply(Some(LIMIT))?)
 }
 
 /// Executes migrations that the leader has run, without their checks and without a time limit. The
 /// guard has their entry. [`MachineError::Program`] says that they fail here.
 pub(crate) fn repeat(sql: &Sql, migrations: &[Migration]) -> Result<(), MachineError> {
+    run_again(sql, migrations, migrations.len())
+}
+
+/// Like [`repeat`], for the texts of their authors. All but the first `as_written` are rewritten anew.
+pub(crate) fn run_again(
+    sql: &Sql,
+    migrations: &[Migration],
+    as_written: usize,
+) -> Result<(), MachineError> {
     let whole = count_whole(sql, migrations);
     let pending =
-        Pending { sql, unchecked: migrations, checked: &[], whole, is_strict: false, switch: None };
+        Pending { sql, unchecked: migrations, checked: &[], whole, as_written, switch: None };
     Ok(pending.apply(None).map(drop)?)
 }
 
@@ -207,8 +229,8 @@ fn refuse_strays(declaration: &Declaration) -> Result<(), MachineError> {
     declaration.strays().first().map_or(Ok(()), |it| Err(MachineError::Program(it.to_string())))
 }
 
-/// Refuses what is wrong or inexact for amounts, and the habits of other databases, as far as the text tells.
-fn refuse_traps(Migration { name, sql }: &Migration) -> Result<(), MachineError> {
+/// Refuses the habits of other databases, as far as the text tells.
+fn refuse_traps(Migration { name, sql, .. }: &Migration) -> Result<(), MachineError> {
     let reasons = advice::for_migration(&running(sql, false));
     let reasons = &reasons[..reasons.len().min(MAX_REASONS)];
     if reasons.is_empty() { Ok(()) } else { Err(refusal(name, &reasons.join("; "))) }
@@ -227,11 +249,11 @@ fn refuse_blank(new: &[Migration]) -> Result<(), MachineError> {
 /// Returns what would be refused in a new cluster, as far as the files tell.
 pub(crate) fn warnings(declaration: &Declaration) -> Vec<String> {
     let all = &declaration.migrations;
-    let flaws = all[count_vouched(all)..].iter().filter_map(|Migration { name, sql }| {
+    let flaws = all[count_vouched(all)..].iter().filter_map(|Migration { name, sql, .. }| {
         let flaw = flaws::find(name, &running(sql, false))?;
         Some(format!("the migration {name} would be refused as a new one: {flaw}"))
     });
-    let habits = all.iter().flat_map(|Migration { name, sql }| {
+    let habits = all.iter().flat_map(|Migration { name, sql, .. }| {
         let found = advice::for_migration(&running(sql, false)).into_iter();
         found.map(move |it| format!("in the migration {name}, {it}"))
     });
@@ -317,12 +339,13 @@ impl<'a> Pending<'a> {
             if unchecked == 0 { count_vouched(&declaration.migrations) } else { unchecked };
         let (unchecked, checked) = all.split_at(unchecked.saturating_sub(done).min(all.len()));
         let whole = count_whole(sql, all);
-        for (place, Migration { name, sql }) in (unchecked.len()..).zip(checked) {
+        for (place, Migration { name, sql, .. }) in (unchecked.len()..).zip(checked) {
             if let Some(flaw) = flaws::find(name, &running(sql, place < whole)) {
                 return Err(refusal(name, &format!("{flaw}. {}", flaw.advice())));
             }
         }
-        Ok(Self { sql, unchecked, checked, whole, is_strict: false, switch: None })
+        let as_written = if sql.semantics().refuses_traps { unchecked.len() } else { all.len() };
+        Ok(Self { sql, unchecked, checked, whole, as_written, switch: None })
     }
 
     /// Lets them be refused for what they leave behind, too.
@@ -355,6 +378,13 @@ impl<'a> Pending<'a> {
         {
             return Ok(());
         }
+        // The cluster has rewritten those that this release has run. That it has, only its log tells.
+        if self.as_written > self.whole
+            && self.sql.semantics().rewrites_migrations
+            && (Self { as_written: self.whole, ..*self }).try_out(time_ms).is_ok()
+        {
+            return Ok(());
+        }
         // The entry has another time. It can be years old, if this copy repeats the log.
         let may_be_time = time_ms == 0 && self.all().any(|it| flaws::reads_clock(&it.sql));
         match stop {
@@ -381,9 +411,8 @@ impl<'a> Pending<'a> {
         outcome
     }
 
-    /// Returns [`Ran::removals`].
-    fn apply(&self, limit: Option<Duration>) -> Result<Vec<String>, Stop> {
-        let (sql, Some(last)) = (self.sql, self.all().last()) else { return Ok(Vec::new()) };
+    fn apply(&self, limit: Option<Duration>) -> Result<Ran, Stop> {
+        let (sql, Some(last)) = (self.sql, self.all().last()) else { return Ok(Ran::default()) };
         // The pragma does nothing in a transaction, where it could lose count of broken keys. None is broken yet.
         let enforce = |is_on| sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, is_on);
         sql.guard().deadline = limit.map(|limit| Instant::now() + limit);
@@ -393,12 +422,12 @@ impl<'a> Pending<'a> {
         // A migration that has failed can have left these.
         drop(sql.forget_savepoints());
         sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, false)?;
-        let removals = outcome?;
+        let ran = outcome?;
         sql.note_schema()?;
-        Ok(removals)
+        Ok(ran)
     }
 
-    fn run_all(&self, last: &str) -> Result<Vec<String>, Stop> {
+    fn run_all(&self, last: &str) -> Result<Ran, Stop> {
         let sql = self.sql;
         sql.guard().has_last_rowid = false;
         // Its rows wait in tables that follow the old schema.
@@ -413,22 +442,17 @@ impl<'a> Pending<'a> {
             // The guard must see each statement again, because a view or a trigger can have changed.
             sql.db.flush_prepared_statement_cache();
         }
+        let mut rewriter = None;
+        let mut migrations = Vec::new();
         for (place, migration) in self.unchecked.iter().enumerate() {
-            run(sql, migration, false, place < self.whole, None)?;
+            migrations.push(self.run(place, migration, &mut rewriter, None)?);
         }
         sql.note_triggers()?;
         let before = if self.checked.is_empty() { None } else { Some(with_random_columns(sql)?) };
         let were_unusable = self.switch.map(|_| unusable::all(sql)).transpose()?;
         let mut losses = can_lose.then(|| Losses::new(rows.may_replace));
         for (place, migration) in (self.unchecked.len()..).zip(self.checked) {
-            let name = &migration.name;
-            let traps = run(sql, migration, true, place < self.whole, losses.as_mut())?;
-            if self.is_strict && !traps.is_empty() {
-                return Err(Stop::Other(refusal(name, &traps.join("; "))));
-            }
-            for trap in traps {
-                advice::warn_once(&format!("in the migration {name}, {trap}"));
-            }
+            migrations.push(self.run(place, migration, &mut rewriter, losses.as_mut())?);
             let is_new = |name: &String| before.as_ref().is_some_and(|it| !it.contains(name));
             if let Some(name) = with_random_columns(sql)?.into_iter().find(is_new) {
                 let reason = format!(
@@ -461,7 +485,38 @@ impl<'a> Pending<'a> {
         if let Some(fault) = fault {
             return Err(Stop::Rows(after(fault)));
         }
-        Ok(losses.map_or_default(|losses| losses.removals()))
+        Ok(Ran { migrations, removals: losses.map_or_default(|losses| losses.removals()) })
+    }
+
+    /// Runs one migration, and notes it in the tables. Returns it as the log is to have it.
+    fn run(
+        &self,
+        place: usize,
+        migration: &Migration,
+        rewriter: &mut Option<Rewriter<'a>>,
+        losses: Option<&mut Losses>,
+    ) -> Result<Migration, Stop> {
+        let sql = self.sql;
+        let text = migration.text();
+        let script = Script {
+            name: &migration.name,
+            text: &running(&text, place < self.whole),
+            first_line: migration.first_line(),
+            is_checked: place >= self.unchecked.len(),
+        };
+        let texts = match rewriter {
+            _ if place < self.as_written => Texts::Logged(migration.exact.as_ref()),
+            Some(rewriter) => Texts::Rewritten(rewriter),
+            None => Texts::Rewritten(rewriter.insert(Rewriter::new(sql)?)),
+        };
+        let changes = statements::run(sql, script, texts, losses)?;
+
+        let exact = Some(changes).filter(ExactMigration::has_changes).or(migration.exact.clone());
+        note(sql, &migration.name, &text)?;
+        if let Some(exact) = &exact {
+            Authored::save(sql, exact)?;
+        }
+        Ok(Migration { exact, ..migration.clone() })
     }
 }
 
@@ -498,22 +553,13 @@ fn stop(name: &str, place: &str, why: Failure, has_begun: bool) -> Stop {
     }
 }
 
-/// Runs one migration, and notes it. Returns its traps.
-fn run(
-    sql: &Sql,
-    migration: &Migration,
-    is_checked: bool,
-    is_whole: bool,
-    losses: Option<&mut Losses>,
-) -> Result<Vec<String>, Stop> {
-    let (name, text) = (&migration.name, migration.text());
-    let traps = statements::run(sql, name, &running(&text, is_whole), is_checked, losses)?;
+fn note(sql: &Sql, name: &str, text: &str) -> Result<(), Stop> {
     let time_ms = sql.guard().time_ms.cast_signed();
     let note = |text: &str| {
         sql.own("INSERT INTO outrigger_migrations VALUES (NULL, ?, ?, ?)")?
             .execute(params![name, text, time_ms])
     };
-    match note(&text) {
+    match note(text) {
         Err(error) if error.sqlite_error_code() == Some(ErrorCode::TooBig) => {
             if !sql.semantics().summarizes_long_migrations {
                 let most = MAX_VALUE_BYTES >> 20;
@@ -521,11 +567,11 @@ fn run(
                     "the migration {name} has more than {most} MiB"
                 ))));
             }
-            note(&summary(&text))?
+            note(&summary(text))?
         }
         outcome => outcome?,
     };
-    Ok(traps)
+    Ok(())
 }
 
 /// Returns the tables and views that have a column to which SQLite has given a random name.
@@ -557,8 +603,12 @@ fn with_random_columns(sql: &Sql) -> rusqlite::Result<BTreeSet<String>> {
     Ok(found)
 }
 
-/// Counts the parts of the schema that name a table of the node.
-fn own_names(sql: &Sql) -> rusqlite::Result<i64> {
-    let count = r"SELECT count(*) FROM sqlite_schema WHERE sql LIKE '%outrigger\_%' ESCAPE '\'";
-    sql.own(count)?.query_one([], |row| row.get(0))
+/// Counts the parts of the schema in which an author has named something of the node. A rewritten part calls the node's functions.
+fn own_names(sql: &Sql) -> rusqlite::Result<usize> {
+    let authored = Authored::load(sql)?;
+    let all = sql.texts(
+        r"SELECT sql FROM sqlite_schema WHERE sql LIKE '%outrigger\_%' ESCAPE '\'
+          AND sql NOT GLOB 'CREATE TABLE outrigger_definitions (*' AND sql NOT GLOB 'CREATE TABLE outrigger_rewritten_migrations (*'",
+    )?;
+    Ok(all.iter().filter(|stored| has_word(authored.text_of(stored), "outrigger_")).count())
 }

@@ -10,7 +10,6 @@ use std::sync::Mutex;
 use protocol::machine::failure::one_line;
 use rusqlite::types::Value;
 
-use super::amounts::traps_in;
 use super::modifiers;
 use super::tokens::{Kind, Token, code, has_word, statements};
 use crate::os::mutex::locked;
@@ -119,10 +118,7 @@ const TYPES: [(&str, &str); 7] = [
         "SERIAL|BIGSERIAL|SMALLSERIAL",
         "numbers no rows, so they get NULL. Write INTEGER PRIMARY KEY AUTOINCREMENT",
     ),
-    (
-        "DECIMAL|NUMERIC|MONEY",
-        "keeps numbers as floats. For exact money, write TEXT COLLATE decimal",
-    ),
+    ("MONEY", "keeps numbers as floats. For exact money, write NUMERIC(12, 2)"),
     ("STRING", "turns a text such as '007' into a number. Write TEXT"),
     (
         "UUID",
@@ -172,11 +168,6 @@ pub(crate) fn add(detail: &mut String, statement: &str) {
         detail.push_str(
             ". It has a non-breaking space, as in text from a web page. Write a plain one",
         );
-    }
-    if detail.starts_with("unknown datatype")
-        && (has_word(detail, "numeric") || has_word(detail, "decimal"))
-    {
-        detail.push_str(". For exact money, write TEXT COLLATE decimal");
     }
     let is_unknown_function =
         detail.starts_with("no such function") || detail.starts_with("unknown function");
@@ -308,7 +299,6 @@ fn in_definition(tokens: &[Token<'_>]) -> Option<String> {
 pub(crate) fn for_migration(sql: &str) -> Vec<String> {
     let mut found = Vec::new();
     for statement in statements(sql) {
-        found.extend(traps_in(statement));
         found.extend(modifiers::unreadable(statement));
         let is_of_rows = code(statement).take(4).any(|it| it.is(&["INSERT", "REPLACE"]));
         // The rows of a dump would take long.

@@ -5,10 +5,12 @@
 //! [a type](value) from [the schema](catalog), and [the reader](reader) writes the statement again as [the rules](rules) say.
 //! Other statements are never parsed or changed.
 //!
-//! The leader logs the changed text, and the other copies repeat it. A migration is stored as it is, so there the same
-//! rules only tell what is wrong.
+//! The leader logs the changed text, and the other copies repeat it. A migration passes through the same rules: [`layout`]
+//! finds the expressions of its [definitions], and SQLite stores their changed text.
 
 mod catalog;
+mod definitions;
+mod layout;
 mod reader;
 mod rules;
 mod source;
@@ -22,13 +24,16 @@ use std::sync::Arc;
 
 use sqlite3_parser::Bump;
 
-use self::catalog::{Catalog, makes_amounts, names_decimal};
-use self::reader::Reading;
-use self::rules::{FLOATS, Findings, Manner, shown};
+use self::catalog::Column;
+pub(crate) use self::catalog::{Catalog, makes_amounts, names_in, unquoted};
+pub(crate) use self::definitions::{Definition, with_exact_types};
+pub(crate) use self::layout::{Head, ObjectKind};
+use self::reader::{Reading, Role};
+use self::rules::{Fault, Manner, shown};
 use self::source::{Source, parse, with_stack};
 pub(crate) use self::value::Parameter;
-use super::tokens::{Kind, code};
-use super::{Failure, Mode, Sql, advice, parameters, rejected};
+use super::tokens::code;
+use super::{Failure, Mode, Sql, parameters, rejected};
 
 /// Release 0.1.21 has written these around an amount, and its statements are in logs.
 const OPEN: &str = "(/**/CAST(";
@@ -66,11 +71,34 @@ struct KnownStatement {
 pub(crate) struct Rewritten {
     /// `None` if the statement is right as it is.
     text: Option<String>,
-    findings: Findings,
+    refusal: Option<Refusal>,
+    /// See [`Definition::replaces_floats`].
+    replaces_floats: bool,
+    /// Those of its result.
+    columns: Vec<Column>,
     /// The positions of the columns that ordinary arithmetic has made. SQLite would give numbers there.
     pub(super) computed: Vec<usize>,
     /// Why a program that does not ask for these columns must not get them.
     pub(super) change_of_type: Option<String>,
+}
+
+/// Why a statement cannot be exact, in its author's spelling, and what to write instead.
+#[derive(Clone, Debug)]
+pub(crate) struct Refusal {
+    /// The byte of the statement at which the cause begins.
+    pub(crate) at: usize,
+    pub(crate) text: String,
+}
+
+impl Refusal {
+    fn unreadable() -> Self {
+        Self { at: 0, text: UNREADABLE.to_owned() }
+    }
+
+    fn of(Fault { subject, why }: &Fault, source: &Source<'_>) -> Self {
+        let (at, spelling) = source.find(subject).unwrap_or((0, subject));
+        Self { at, text: format!("{} {why}", shown(spelling)) }
+    }
 }
 
 impl Rewritten {
@@ -78,13 +106,23 @@ impl Rewritten {
         this.and_then(|rewritten| rewritten.text.as_deref()).unwrap_or(written)
     }
 
-    fn of(statement: &str, catalog: &Catalog, given: &[Parameter]) -> Option<Self> {
+    /// Call it within [`with_stack`].
+    fn of(statement: &str, catalog: &Catalog, given: &[Parameter], role: &Role) -> Self {
+        Self::read(statement, catalog, given, role).unwrap_or_else(Self::unreadable)
+    }
+
+    fn unreadable() -> Self {
+        Self { refusal: Some(Refusal::unreadable()), ..Self::default() }
+    }
+
+    fn read(statement: &str, catalog: &Catalog, given: &[Parameter], role: &Role) -> Option<Self> {
         let arena = Bump::new();
         let source = Source::new(statement);
         let tree = parse(&arena, source.text())?;
-        let written = reader::read(&tree, &source, catalog, given, Manner::AsWritten)?;
+        // The library forgets spellings, so only a second reading tells whether the rules have changed anything.
+        let written = reader::read(&tree, &source, catalog, given, role, Manner::AsWritten)?;
         let Reading { sql, columns, findings, computes_plainly } =
-            reader::read(&tree, &source, catalog, given, Manner::Exact)?;
+            reader::read(&tree, &source, catalog, given, role, Manner::Exact)?;
 
         let computed: Vec<_> =
             (0..columns.len()).filter(|at| columns[*at].of.is_computed).collect();
@@ -96,7 +134,14 @@ impl Rewritten {
                 shown(&columns[*at].name)
             )
         });
-        Some(Self { text: (sql != written.sql).then_some(sql), findings, computed, change_of_type })
+        Some(Self {
+            text: (sql != written.sql).then_some(sql),
+            refusal: findings.fault.map(|fault| Refusal::of(&fault, &source)),
+            replaces_floats: findings.replaces_floats,
+            columns,
+            computed,
+            change_of_type,
+        })
     }
 }
 
@@ -108,39 +153,15 @@ pub(crate) fn column_name(name: &str) -> Cow<'_, str> {
     CLOSE.iter().fold(name.replace(OPEN, ""), |name, close| name.replace(close, "")).into()
 }
 
-/// Returns why a statement of a migration is wrong or inexact for amounts. It goes by the text alone, so it knows no column.
-pub(crate) fn traps_in(statement: &str) -> Vec<String> {
-    if names_decimal(statement) { traps_with(statement, &Catalog::default()) } else { Vec::new() }
+/// Whether a statement reads or writes rows, and leaves the schema alone.
+pub(crate) fn is_of_rows(statement: &str) -> bool {
+    let mut words = code(statement).filter(|word| !word.is(&[";", "EXPLAIN", "QUERY", "PLAN"]));
+    words.next().is_some_and(|word| word.is(&OF_ROWS))
 }
 
-/// Whether a statement only inserts literals, as those of a dump do.
-fn has_only_literals(statement: &str) -> bool {
-    let is_insert = code(statement).next().is_some_and(|first| first.is(&["INSERT", "REPLACE"]));
-    let mut rest = code(statement).skip_while(|token| !token.is(&["VALUES", "SELECT"]));
-    let has_values = rest.next().is_some_and(|word| word.is(&["VALUES"]));
-
-    is_insert
-        && has_values
-        && rest.all(|token| {
-            let is_literal =
-                token.text.starts_with(|first: char| first.is_ascii_digit() || first == '\'');
-            is_literal || token.kind == Kind::Sign || token.is(&["NULL", "X", "TRUE", "FALSE"])
-        })
-}
-
-/// A statement that cannot be parsed has no traps. SQLite will tell what is wrong with it.
-fn traps_with(statement: &str, catalog: &Catalog) -> Vec<String> {
-    let read = || {
-        let arena = Bump::new();
-        let source = Source::new(statement);
-        let tree = parse(&arena, source.text())?;
-        Some(reader::read(&tree, &source, catalog, &[], Manner::AsWritten)?.findings.faults)
-    };
-    if has_only_literals(statement) {
-        return Vec::new();
-    }
-
-    with_stack(read).ok().flatten().flatten().unwrap_or_default()
+/// The machine has refused the thread of [`with_stack`].
+fn no_thread(_: std::io::Error) -> rusqlite::Error {
+    rusqlite::Error::SqliteFailure(rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_NOMEM), None)
 }
 
 impl Known {
@@ -204,17 +225,13 @@ impl Known {
         if !sql.accepts(mode, &numbered, given.len())? {
             return Ok(None);
         }
-        let rewritten = with_stack(|| Rewritten::of(&numbered, catalog, &given));
-        let no_thread = |_| {
-            Failure::Machine(rusqlite::Error::SqliteFailure(
-                rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_NOMEM),
-                None,
-            ))
-        };
-        let form = Arc::new(rewritten.map_err(no_thread)?.flatten().unwrap_or_else(|| Rewritten {
-            findings: Findings { faults: vec![UNREADABLE.to_owned()], has_floats: false },
-            ..Rewritten::default()
-        }));
+        let form = with_stack(|| Rewritten::of(&numbered, catalog, &given, &Role::Statement));
+        let form = form.map_err(no_thread).map_err(Failure::Machine)?;
+        // The cache counts only the bytes of the text.
+        let form = Arc::new(Rewritten {
+            columns: Vec::new(),
+            ..form.unwrap_or_else(Rewritten::unreadable)
+        });
 
         self.bytes +=
             given.len() + form.text.as_ref().map_or(0, String::len) + size_of::<Rewritten>();
@@ -225,24 +242,6 @@ impl Known {
 }
 
 impl Sql {
-    /// Returns why a statement of a migration is wrong or inexact, where only the columns tell. Call it when the statement has run.
-    pub(crate) fn traps_of_columns(&self, statement: &str) -> rusqlite::Result<Vec<String>> {
-        let mut known = self.amounts.borrow_mut();
-        let catalog = known.catalog(self)?;
-        if !catalog.has_amounts
-            || has_only_literals(statement)
-            || !catalog.read_for(self, statement)?
-        {
-            return Ok(Vec::new());
-        }
-
-        let of_text = traps_in(statement);
-        let mut new = traps_with(statement, catalog);
-        new.retain(|why| !of_text.contains(why));
-        new.dedup();
-        Ok(new)
-    }
-
     /// Returns the text that has last run in place of a statement.
     pub(crate) fn as_it_ran(&self, statement: &str) -> String {
         let known = self.amounts.borrow();
@@ -252,8 +251,7 @@ impl Sql {
 
     /// Whether a statement reads or writes rows, and SQLite can prepare it for so many values. Only such a text is parsed.
     fn accepts(&self, mode: Mode, statement: &str, values: usize) -> Result<bool, Failure> {
-        let mut words = code(statement).filter(|word| !word.is(&[";", "EXPLAIN", "QUERY", "PLAN"]));
-        if !words.next().is_some_and(|word| word.is(&OF_ROWS)) {
+        if !is_of_rows(statement) {
             return Ok(false);
         }
 
@@ -292,11 +290,8 @@ impl Sql {
         let Some(rewritten) = known.rewritten(self, mode, statement, given)? else {
             return Ok(None);
         };
-        if let Some(why) = rewritten.findings.faults.first() {
-            return Err(rejected(why));
-        }
-        if rewritten.findings.has_floats && !mode.is_of_person() {
-            advice::warn_once(&format!("in a statement of the program, {FLOATS}"));
+        if let Some(refusal) = &rewritten.refusal {
+            return Err(rejected(&refusal.text));
         }
         Ok(Some(rewritten))
     }

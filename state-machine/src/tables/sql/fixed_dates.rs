@@ -5,29 +5,13 @@
 //! computes these expressions again for each written row, with functions that [refuse the clock](super::functions).
 
 use super::functions::{FIXED, OF_DATES};
-use super::tokens::{Token, code};
+use super::tokens::{Token, bracketed, code};
 use super::{Sql, quoted};
 
 /// A table, and its expressions with dates.
 struct Dated {
     table: String,
     expressions: Vec<String>,
-}
-
-/// Returns the parts between the commas of the brackets that open at the first token, and the tokens after these.
-fn bracketed<'a>(tokens: &'a [Token<'a>]) -> (Vec<&'a [Token<'a>]>, &'a [Token<'a>]) {
-    let (mut parts, mut depth, mut start) = (Vec::new(), 0, 1);
-    for (at, token) in tokens.iter().enumerate() {
-        depth += i32::from(token.is(&["("])) - i32::from(token.is(&[")"]));
-        if depth == 0 || depth == 1 && token.is(&[","]) {
-            parts.push(&tokens[start.min(at)..at]);
-            start = at + 1;
-        }
-        if depth == 0 {
-            break;
-        }
-    }
-    (parts, tokens.get(start..).unwrap_or_default())
 }
 
 /// Returns the text of an expression with the functions that refuse the clock, and whether it has one.

@@ -2,6 +2,7 @@
 
 mod decimal;
 mod exact;
+mod extremes;
 mod letters;
 mod math;
 mod regexp;
@@ -15,7 +16,7 @@ use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Error, ErrorCode, Result, params_from_iter};
 use xxhash_rust::xxh3::xxh3_64;
 
-pub(super) use self::decimal::is_number;
+pub(super) use self::decimal::{as_amount, compare as compare_amounts, is_number};
 use super::guard::{Guard, Mode};
 use super::old_levels::Semantics;
 use super::values::MAX_VALUE_BYTES;
@@ -74,16 +75,18 @@ enum Group {
     Ordinary,
     Rounding,
     Exact,
+    Extremes,
 }
 
 impl Group {
-    const ALL: [Self; 3] = [Self::Ordinary, Self::Rounding, Self::Exact];
+    const ALL: [Self; 4] = [Self::Ordinary, Self::Rounding, Self::Exact, Self::Extremes];
 
     fn exists_in(self, semantics: Semantics) -> bool {
         match self {
             Self::Ordinary => semantics.is_ordinary,
             Self::Rounding => semantics.has_rounding_functions,
             Self::Exact => semantics.has_exact_amounts,
+            Self::Extremes => semantics.has_extremes,
         }
     }
 
@@ -94,6 +97,7 @@ impl Group {
             }
             Self::Rounding => decimal::that_round().into_iter().chain(letters::all()).collect(),
             Self::Exact => exact::all(),
+            Self::Extremes => extremes::all().into(),
         }
     }
 
@@ -110,6 +114,7 @@ impl Group {
             Self::Exact => TOTALS.into_iter().try_for_each(|(name, is_mean)| {
                 db.create_window_function(name, 1, PURE, exact::Total { is_mean })
             }),
+            Self::Extremes => Ok(()),
         }
     }
 
@@ -122,6 +127,7 @@ impl Group {
             }
             Self::Rounding => db.remove_collation(OR_TEXT),
             Self::Exact => TOTALS.into_iter().try_for_each(|(name, _)| db.remove_function(name, 1)),
+            Self::Extremes => Ok(()),
         }
     }
 }
@@ -160,7 +166,7 @@ pub(crate) struct Functions {
     originals: Arc<Mutex<Originals>>,
     declared: Cell<Option<Manner>>,
     /// Whether the connection has each of [`Group::ALL`].
-    has_pure: [Cell<bool>; 3],
+    has_pure: [Cell<bool>; Group::ALL.len()],
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -191,7 +197,7 @@ impl Functions {
             guard: Arc::clone(guard),
             originals,
             declared: Cell::new(None),
-            has_pure: [true; 3].map(Cell::new),
+            has_pure: Group::ALL.map(|_| Cell::new(true)),
         };
         add_pure(db)?;
         functions.declare(db, Manner::Constant).map(|()| functions)

@@ -62,7 +62,7 @@ pub(super) use self::values::MAX_VALUE_BYTES;
 use self::writes::Touched;
 pub use self::writes::describe_writes;
 pub(super) use self::writes::{
-    Counters, Journal, MAX_RUN_BYTES, Migration, Statement, Writes, drawn_key,
+    Counters, ExactMigration, Journal, MAX_RUN_BYTES, Migration, Statement, Writes, drawn_key,
 };
 pub(super) use self::{live::Words, searches::Content, searches::content_of};
 use crate::machine::MachineError;

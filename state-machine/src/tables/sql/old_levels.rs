@@ -50,7 +50,7 @@ pub(crate) struct Semantics {
 
     /// Statements are rewritten to be exact for amounts, and the functions for that exist.
     pub(crate) has_exact_amounts: bool,
-    /// A new migration is refused for an inexact amount, or for a habit of another database.
+    /// A new migration is refused for a habit of another database, and if it must be rewritten before its level allows that.
     pub(crate) refuses_traps: bool,
     /// After migrations, only the rows that they can have broken are checked.
     pub(crate) checks_only_changed_tables: bool,
@@ -60,6 +60,10 @@ pub(crate) struct Semantics {
 
     /// A statement is refused for a cast that means something else in SQLite than in other databases.
     pub(crate) refuses_wrong_casts: bool,
+    /// The functions `least` and `greatest` exist.
+    pub(crate) has_extremes: bool,
+    /// New migrations are rewritten to be exact for amounts. A node of 0.1.22 would run the text as it is written.
+    pub(crate) rewrites_migrations: bool,
 }
 
 impl Semantics {
@@ -92,6 +96,8 @@ impl Semantics {
             refuses_damage: level >= 14,
 
             refuses_wrong_casts: level >= 15,
+            has_extremes: level >= 15,
+            rewrites_migrations: level >= 15,
         }
     }
 }

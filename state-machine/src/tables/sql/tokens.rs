@@ -26,6 +26,11 @@ impl<'a> Token<'a> {
         self.text.trim_matches(['"', '\'', '`', '[', ']'])
     }
 
+    /// Returns the byte after its last one.
+    pub(crate) fn end(&self) -> usize {
+        self.at + self.text.len()
+    }
+
     /// Whether it is one of these keywords or signs.
     pub(crate) fn is(&self, all: &[&str]) -> bool {
         all.iter().any(|it| self.text.eq_ignore_ascii_case(it))
@@ -47,6 +52,39 @@ pub(crate) fn tokens(sql: &str) -> impl Iterator<Item = Token<'_>> {
 /// Like [`tokens`], without comments.
 pub(crate) fn code(sql: &str) -> impl Iterator<Item = Token<'_>> {
     tokens(sql).filter(|token| token.kind != Kind::Comment)
+}
+
+/// Like [`code`], but a name or a text with a doubled quote is one token.
+pub(crate) fn whole_tokens(sql: &str) -> impl Iterator<Item = Token<'_>> {
+    let mut all = code(sql).peekable();
+    iter::from_fn(move || {
+        let mut token = all.next()?;
+        while let Some(rest) = all.next_if(|next| {
+            let is_quoted = token.kind == Kind::Quoted && !token.text.starts_with('[');
+            is_quoted && next.at == token.end() && next.text.starts_with(&token.text[..1])
+        }) {
+            token.text = &sql[token.at..rest.end()];
+        }
+        Some(token)
+    })
+}
+
+/// Returns the parts between the commas of the brackets that open at the first token, and the tokens after these.
+pub(crate) fn bracketed<'t, 'a>(
+    tokens: &'t [Token<'a>],
+) -> (Vec<&'t [Token<'a>]>, &'t [Token<'a>]) {
+    let (mut parts, mut depth, mut start) = (Vec::new(), 0, 1);
+    for (at, token) in tokens.iter().enumerate() {
+        depth += i32::from(token.is(&["("])) - i32::from(token.is(&[")"]));
+        if depth == 0 || depth == 1 && token.is(&[","]) {
+            parts.push(&tokens[start.min(at)..at]);
+            start = at + 1;
+        }
+        if depth == 0 {
+            break;
+        }
+    }
+    (parts, tokens.get(start..).unwrap_or_default())
 }
 
 /// Returns the kind and the length of the first token. A doubled quote gives two tokens.
@@ -88,6 +126,11 @@ pub(crate) fn statements(sql: &str) -> impl Iterator<Item = &str> {
         }
         Some(&sql[first.at..])
     })
+}
+
+/// Whether its first word is one of these.
+pub(crate) fn begins(sql: &str, words: &[&str]) -> bool {
+    code(sql).next().is_some_and(|first| first.is(words))
 }
 
 /// Whether it calls one of these functions. A column can have such a name, too.

@@ -59,9 +59,13 @@ pub(crate) struct Writes {
     /// Only a dry run reads it.
     #[prost(message, optional, tag = 11)]
     pub(crate) turn: Option<Turn>,
-    /// A sentence for each table from which the migrations remove rows. Only a dry run has them, so no log does.
+    /// A sentence for each table from which the migrations remove rows, and for the amounts that they make exact. Only a dry
+    /// run has them, so no log does.
     #[prost(string, repeated, tag = 12)]
-    pub(crate) removals: Vec<String>,
+    pub(crate) remarks: Vec<String>,
+    /// In a dry run, what [still computes with floats](crate::tables::schema::migrations::floats) after the migrations.
+    #[prost(string, tag = 13)]
+    pub(crate) floats: String,
 }
 
 /// A program declares it, and the leader's run of it is a write.
@@ -72,6 +76,27 @@ pub(crate) struct Migration {
     /// As it was saved.
     #[prost(string, tag = 2)]
     pub(crate) sql: String,
+    /// What the leader has made of it, if that differs from `sql`.
+    #[prost(message, optional, tag = 3)]
+    #[serde(skip)]
+    pub(crate) exact: Option<ExactMigration>,
+}
+
+/// The changes that have made a migration exact for amounts. Only the leader knows the rules, so they can change with any release.
+#[derive(Clone, Message)]
+pub(crate) struct ExactMigration {
+    /// The statements that run in place of the one with this number, from 0. One more number stands for the end of the migration.
+    #[prost(btree_map = "uint32, string", tag = 1)]
+    pub(crate) scripts: BTreeMap<u32, String>,
+    /// The author's text of each changed table, index, view or trigger, by its text in `sqlite_schema`.
+    #[prost(btree_map = "string, string", tag = 2)]
+    pub(crate) definitions: BTreeMap<String, String>,
+}
+
+impl ExactMigration {
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.scripts.is_empty() || !self.definitions.is_empty()
+    }
 }
 
 #[derive(Clone, Message)]

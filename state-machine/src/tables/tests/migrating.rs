@@ -30,8 +30,8 @@ fn migration_that_fails_on_the_data_changes_nothing_and_its_version_takes_no_sna
     for (bad, error) in [
         ("CREATE UNIQUE INDEX i ON t (v > 0)", "UNIQUE"),
         ("ALTER TABLE t ADD w CHECK (v = 1)", "CHECK"),
-        ("SELECT ';'; -- a; b\n;; SELECT ?; UPDATE t SET v = 1; SELECT 1", "t.v (its statement 3)"),
-        ("SELECT 1; SELEC 2", "syntax error (its statement 2)"),
+        ("SELECT ';'; -- a; b\n;; SELECT ?; UPDATE t SET v = 1; SELECT 1", "t.v (line 2)"),
+        ("SELECT 1; SELEC 2", "syntax error (line 1)"),
         ("DELETE FROM t", "a row of child refers"),
         ("CREATE INDEX i ON t (date(v))", "non-deterministic"),
         ("BEGIN", "are not allowed"),

@@ -77,8 +77,11 @@ fn standing_at(level: u32) -> [Node; 2] {
     let migrations = [SCHEMA, SEARCH];
     leader.tables.serve(declaration(&migrations)).unwrap();
 
-    let named =
-        |(number, sql): (u32, &str)| Migration { name: format!("m{number}"), sql: sql.into() };
+    let named = |(number, sql): (u32, &str)| Migration {
+        name: format!("m{number}"),
+        sql: sql.into(),
+        exact: None,
+    };
     let migrations = (1..).zip(migrations).map(named).collect();
     let head = Writes { level: 12, migrations, adds_workflows: true, ..Writes::default() };
     let ran = logged(&mut leader, head, plan_work);

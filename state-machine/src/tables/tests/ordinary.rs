@@ -99,7 +99,7 @@ fn functions_give_what_those_of_sqlite_give() {
             "decimal('1E+2'), decimal(' -007.50'), decimal('12e-4'), decimal(0.125), decimal('2.345', 3), decimal('-99.5', 2)",
             r#""100","-7.50","0.0012","0.125","2.350","-100.0""#,
         ),
-        ("decimal(0.1)", r#""0.1000000000000000055511151231257827021181583404541015625""#),
+        ("decimal(0.1)", r#""0.1""#),
         (
             "decimal_exp('123.40'), decimal_exp(0), decimal_exp('-0.05'), decimal_pow2(-2)",
             r#""+1.234e+02","+0.0e+00","-5.0e-02","+2.5e-01""#,

@@ -15,8 +15,10 @@ pub struct Logged {
     pub shape: u64,
     /// Writes that have only its migrations, if it has any.
     pub migrations: Option<Bytes>,
-    /// In a dry run, a sentence for each table from which the migrations remove rows.
-    pub removals: Vec<String>,
+    /// In a dry run, a sentence for each table from which the migrations remove rows, and for the amounts that they make exact.
+    pub remarks: Vec<String>,
+    /// In a dry run, what still computes an amount with floats after the migrations, with the SQL that mends it. Otherwise empty.
+    pub floats: String,
     /// The errors of the timers, outcomes and workflows that have failed.
     pub failures: Vec<String>,
     /// Whether the tables have got the edition at this entry, or lost it.
@@ -72,7 +74,8 @@ impl Logged {
         logged.shape = shape.digest();
         logged.turn = writes.turn.unwrap_or_default();
         if !writes.migrations.is_empty() {
-            logged.removals = writes.removals;
+            logged.remarks = writes.remarks;
+            logged.floats = writes.floats;
             let Writes { time_ms, level, migrations, key_of_migrations, tables, .. } = writes;
             let alone = Writes {
                 time_ms,

@@ -5,6 +5,7 @@ use rusqlite::config::DbConfig;
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::tables::schema::migrations;
 use crate::tables::sql::{Failure, Mode, NO_ROWS, Sql, tokens};
 
 /// Returns the members of a JSON object, as [`Sql::statement`] does.
@@ -38,11 +39,24 @@ pub(crate) fn run(
                 .map_err(Failure::Machine)
         };
         enforce(false)?;
-        let outcome = sql.statement(Mode::Migration, text, values, &mut Xxh3::new());
-        enforce(true).and(outcome)
+        let outcome = change_schema(sql, text, values);
+        enforce(true).and(outcome).map(|()| NO_ROWS.into())
     } else {
         return sql.statement(Mode::Command, text, values, &mut Xxh3::new());
     };
     sql.note_schema().map_err(Failure::Machine)?;
     outcome
+}
+
+/// A view is created before it is rewritten, so a refusal has to undo it.
+fn change_schema(sql: &Sql, text: &str, values: &[&RawValue]) -> Result<(), Failure> {
+    let run = |text: &str| sql.statement(Mode::Migration, text, values, &mut Xxh3::new()).map(drop);
+    if !values.is_empty() {
+        return run(text);
+    }
+
+    sql.execute_own("SAVEPOINT schema").map_err(Failure::Machine)?;
+    let outcome = migrations::run_alone(sql, text, run);
+    let end = if outcome.is_ok() { "RELEASE schema" } else { "ROLLBACK TO schema; RELEASE schema" };
+    outcome.and(sql.db.execute_batch(end).map_err(Failure::Machine))
 }

@@ -549,7 +549,7 @@ impl<'a> Answers<'a> {
         }
         let start = ask.start.as_ref().map(|name| {
             let args = arguments(name, ask.args)?;
-            Ok((name, self.next_cause(name, &args)?.unwrap_or_default(), args))
+            Ok::<_, Failure>((name, self.next_cause(name, &args)?.unwrap_or_default(), args))
         });
         let (start, &Run { index, time_ms, .. }) = (start.transpose()?, self.run);
         let mut agent = Agent {

@@ -99,7 +99,7 @@ pub(super) fn read(directory: &Path) -> Found<Listing> {
     let unreadable = |error| LayoutError::Read(directory.to_owned(), error);
     let load = |file: &PathBuf, name: String| {
         let sql = String::from_utf8(fs::read(file).map_err(unreadable)?);
-        Ok(Migration { name, sql: sql.or(Err(LayoutError::Encoding(file.clone())))? })
+        Ok(Migration { name, sql: sql.or(Err(LayoutError::Encoding(file.clone())))?, exact: None })
     };
     let plain = |migrations| Listing { migrations, ..Listing::default() };
     let mut files = sql_files(directory).map_err(unreadable)?;
@@ -266,7 +266,7 @@ fn by_parents(files: &[Migration]) -> Found<Vec<Migration>> {
                     parents.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
                 waiting.push((
                     parents,
-                    Migration { name: name.trim().to_owned(), sql: String::new() },
+                    Migration { name: name.trim().to_owned(), sql: String::new(), exact: None },
                 ));
             }
             sql.push_str(line);

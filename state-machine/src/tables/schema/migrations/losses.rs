@@ -317,7 +317,7 @@ fn count_rows(sql: &Sql, table: &str) -> Result<Option<u64>> {
     }
 }
 
-fn rows_in_words(count: u64) -> String {
+pub(super) fn rows_in_words(count: u64) -> String {
     if count == 1 { "1 row".to_owned() } else { format!("{count} rows") }
 }
 

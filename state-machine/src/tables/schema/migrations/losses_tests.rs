@@ -202,7 +202,7 @@ fn loss_is_no_mistake_in_a_new_cluster_in_a_test_or_after_it_has_run() {
     assert!(node.migrate(&[SHOP, &lossy]).contains("would lose"));
     assert_eq!(node.text(count), "10");
 
-    let migration = Migration { name: "m2".to_owned(), sql: lossy.clone() };
+    let migration = Migration { name: "m2".to_owned(), sql: lossy.clone(), exact: None };
     repeat(&node.tables.sql, &[migration]).unwrap();
     assert_eq!(node.text(count), "6");
 
@@ -257,8 +257,11 @@ fn view_or_trigger_that_was_broken_before_holds_up_no_migration() {
         CREATE TRIGGER instead INSTEAD OF UPDATE ON v BEGIN SELECT 1; END;
         CREATE TRIGGER post AFTER INSERT ON orders BEGIN SELECT new.emial; END;";
     let node = shop();
-    repeat(&node.tables.sql, &[Migration { name: "m2".to_owned(), sql: broken.to_owned() }])
-        .unwrap();
+    repeat(
+        &node.tables.sql,
+        &[Migration { name: "m2".to_owned(), sql: broken.to_owned(), exact: None }],
+    )
+    .unwrap();
 
     for sql in ["CREATE TABLE more (a)", "DROP TRIGGER post", "DROP VIEW v"] {
         assert_eq!(outcome(&node, &[broken, sql]), "", "{sql}");

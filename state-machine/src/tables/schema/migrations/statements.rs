@@ -4,52 +4,86 @@ use rusqlite::Batch;
 use rusqlite::config::DbConfig;
 use rusqlite::fallible_iterator::FallibleIterator;
 
+use super::exact::{self, Rewriter, Unwritten};
 use super::losses::Losses;
-use super::{MAX_REASONS, Stop, foreign, refusal, stop};
-use crate::tables::sql::{Counters, Failure, Mode, Sql, advice, quoted, rejected, tokens};
+use super::{Stop, foreign, refusal, stop};
+use crate::machine::MachineError;
+use crate::tables::sql::tokens::{self, begins};
+use crate::tables::sql::{Counters, ExactMigration, Failure, Mode, Sql, advice, quoted, rejected};
 
 const OF_ROWS: [&str; 6] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "SELECT", "WITH"];
 
+const NEEDS_LEVEL: &str = "has to be rewritten to be exact for amounts, and that needs level 15. \
+                           Upgrade all nodes, and release the level if you hold it";
+
+/// Where the text of each statement comes from.
+pub(super) enum Texts<'r, 'a> {
+    /// From the log, or from the author if the leader has changed nothing.
+    Logged(Option<&'r ExactMigration>),
+    Rewritten(&'r mut Rewriter<'a>),
+}
+
+/// A migration, as far as it runs.
+#[derive(Clone, Copy)]
+pub(super) struct Script<'a> {
+    pub(super) name: &'a str,
+    pub(super) text: &'a str,
+    /// Of its text, in the file.
+    pub(super) first_line: usize,
+    pub(super) is_checked: bool,
+}
+
 struct Running<'a> {
     sql: &'a Sql,
+    name: &'a str,
     is_checked: bool,
     losses: Option<&'a mut Losses>,
-    done: usize,
+    /// In which the author's present statement begins.
+    line: usize,
     /// Whether SQLite has accepted the present statement.
     has_begun: bool,
     /// The rows that it has changed.
     changes: u64,
 }
 
-/// Returns what a checked migration does wrongly with columns of amounts.
+/// Returns what the rewriter has changed.
 pub(super) fn run(
     sql: &Sql,
-    name: &str,
-    text: &str,
-    is_checked: bool,
+    Script { name, text, first_line, is_checked }: Script<'_>,
+    mut texts: Texts<'_, '_>,
     mut losses: Option<&mut Losses>,
-) -> Result<Vec<String>, Stop> {
-    let mut traps = Vec::new();
+) -> Result<ExactMigration, Stop> {
     if let Some(losses) = &mut losses {
         losses.begin_migration(sql, name, text)?;
     }
-    let mut running = Running { sql, is_checked, losses, done: 0, has_begun: false, changes: 0 };
+    let mut running =
+        Running { sql, name, is_checked, losses, line: first_line, has_begun: false, changes: 0 };
     sql.set_counters(Counters::default());
-    for statement in tokens::statements(text) {
-        running.has_begun = false;
-        let outcome = if sql.semantics().is_ordinary {
-            running.as_other_tools(statement)
-        } else {
-            running.plainly(statement)
-        };
-        let place = || format!(" (its statement {})", running.done + 1);
-        if outcome.map_err(|why| stop(name, &place(), why, running.has_begun))? {
-            let reason = format!("a parameter would become NULL{}. Write its value", place());
-            return Err(Stop::Other(refusal(name, &reason)));
-        } else if is_checked && traps.len() < MAX_REASONS {
-            traps.extend(sql.traps_of_columns(statement)?);
+
+    let mut exact = ExactMigration::default();
+    let mut counted = 0;
+    // The empty statement at the end is the place for the last views and triggers that are rewritten.
+    for (number, statement) in (0..).zip(tokens::statements(text).chain([&text[text.len()..]])) {
+        let start = statement.as_ptr().addr() - text.as_ptr().addr();
+        running.line += text[counted..start].matches('\n').count();
+        counted = start;
+
+        match &mut texts {
+            Texts::Logged(logged) => {
+                let script = logged.and_then(|logged| logged.scripts.get(&number));
+                running.script(script.map_or(statement, String::as_str))?;
+            }
+            Texts::Rewritten(rewriter) => {
+                exact
+                    .scripts
+                    .extend(running.exactly(rewriter, statement)?.map(|script| (number, script)));
+            }
         }
     }
+    if let Texts::Rewritten(rewriter) = texts {
+        exact.definitions = rewriter.end_migration()?;
+    }
+
     sql.forget_savepoints().map_err(|why| stop(name, "", rejected(why.to_string()), false))?;
     if sql.semantics().is_ordinary {
         sql.db.set_db_config(DbConfig::SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, false)?;
@@ -64,7 +98,7 @@ pub(super) fn run(
     if let Some(losses) = running.losses {
         losses.end_migration(sql)?;
     }
-    Ok(traps)
+    Ok(exact)
 }
 
 /// Other connections and a restarted node would not have them.
@@ -77,11 +111,71 @@ pub(super) fn drop_temporary(sql: &Sql) -> rusqlite::Result<()> {
     })
 }
 
-fn begins(statement: &str, words: &[&str]) -> bool {
-    tokens::code(statement).next().is_some_and(|it| it.is(words))
-}
-
 impl Running<'_> {
+    /// Runs a statement in its exact form. Returns all that has run for it, if that is not the statement itself.
+    fn exactly(
+        &mut self,
+        rewriter: &mut Rewriter<'_>,
+        statement: &str,
+    ) -> Result<Option<String>, Stop> {
+        let name = self.name;
+        let refuse = |why| match why {
+            Unwritten::Refused(reason) => Stop::Other(refusal(name, &reason)),
+            Unwritten::Machine(error) => error.into(),
+        };
+        let refresh = if exact::uses_code(statement) {
+            rewriter.refresh().map_err(refuse)?
+        } else {
+            String::new()
+        };
+        self.may_rewrite(!refresh.is_empty())?;
+        // The author has dropped none of these views and triggers.
+        let losses = self.losses.take();
+        self.script(&refresh)?;
+        self.losses = losses;
+
+        let planned = rewriter.plan(statement, self.line).map_err(refuse)?;
+        self.may_rewrite(planned.script.is_some())?;
+        let text = planned.script.as_deref().unwrap_or(statement);
+        self.script(text)?;
+        let noted = self.sql.guarded(Mode::Node, |_| rewriter.note(statement, &planned));
+        noted.map_err(|why| stop(name, &self.place(), why, false))?;
+
+        let is_changed = !refresh.is_empty() || planned.script.is_some();
+        Ok(is_changed.then(|| refresh + text))
+    }
+
+    /// A node of 0.1.22 would run the author's text, and its copy would differ.
+    fn may_rewrite(&self, is_rewritten: bool) -> Result<(), Stop> {
+        if is_rewritten && !self.sql.semantics().rewrites_migrations {
+            let reason = format!("the migration {} {NEEDS_LEVEL}", self.name);
+            return Err(Stop::Other(MachineError::Program(reason)));
+        }
+        Ok(())
+    }
+
+    fn place(&self) -> String {
+        format!(" (line {})", self.line)
+    }
+
+    /// Runs the statements that stand for one of the author.
+    fn script(&mut self, script: &str) -> Result<(), Stop> {
+        for statement in tokens::statements(script) {
+            self.has_begun = false;
+            let outcome = if self.sql.semantics().is_ordinary {
+                self.as_other_tools(statement)
+            } else {
+                self.plainly(statement)
+            };
+            if outcome.map_err(|why| stop(self.name, &self.place(), why, self.has_begun))? {
+                let reason =
+                    format!("a parameter would become NULL{}. Write its value", self.place());
+                return Err(Stop::Other(refusal(self.name, &reason)));
+            }
+        }
+        Ok(())
+    }
+
     /// Like [`Self::plainly`], with what other tools write around their statements.
     fn as_other_tools(&mut self, statement: &str) -> Result<bool, Failure> {
         let sql = self.sql;
@@ -89,7 +183,6 @@ impl Running<'_> {
             if let Some(losses) = &mut self.losses {
                 losses.follow_savepoint(sql, begins(statement, &["ROLLBACK"]));
             }
-            self.done += 1;
             return Ok(false);
         }
         sql.show_counters(statement).map_err(Failure::Machine)?;
@@ -110,7 +203,6 @@ impl Running<'_> {
                 outcome = self.with_quoted_texts(statement);
             }
             if outcome.is_ok() && !means_texts && self.changes > 0 {
-                self.done -= 1;
                 return Err(rejected(format!(
                     "there is no column {name}, so SQLite would change rows as if that were a text. Correct the name, or write a text in single quotes"
                 )));
@@ -169,7 +261,6 @@ impl Running<'_> {
                 if let Some(losses) = &mut self.losses {
                     losses.after(&intents, self.changes);
                 }
-                self.done += 1;
             }
             Ok(Ok(false))
         })?

@@ -335,21 +335,12 @@ fn default_time_hides_no_duplicate_row_of_the_first_migration_at_the_start() {
 
 #[test]
 fn trap_in_a_new_migration_is_refused() {
-    let check = "CREATE TABLE m (a, b, CHECK (decimal_sub(a, b) >= 0))";
     let serial = "CREATE TABLE m (id SERIAL PRIMARY KEY)";
     let names = "CREATE TABLE m (serial TEXT, CONSTRAINT money CHECK (NOT serial IS NULL));
                  CREATE VIEW v AS WITH d AS (SELECT 1 AS date) SELECT * FROM d";
-    let money = "CREATE TABLE m (balance TEXT COLLATE decimal CHECK (balance >= 0))";
-    let trigger = "CREATE TRIGGER g AFTER UPDATE ON m WHEN new.balance < 0 BEGIN SELECT RAISE(ABORT, 'no'); END";
-    let view = "CREATE VIEW v AS SELECT max(balance) AS most FROM m";
     let vouched = "-- outrigger: has run m1";
     for (texts, expected) in [
-        (&[money, trigger][..], "the number 0 is less than each"),
-        (&[money, &*trigger.replace('0', "'0'")], "ok"),
-        (&[money, view], "Write CAST(max(balance) AS TEXT)"),
-        (&[money, "UPDATE m SET balance = balance * 2"], "floats"),
-        (&[check], "Write CAST(decimal_sub(a, b) AS TEXT) COLLATE decimal. If"),
-        (&[serial], "the type SERIAL of the column id numbers no rows"),
+        (&[serial][..], "the type SERIAL of the column id numbers no rows"),
         (&[serial, vouched], "ok"),
         (&[names], "ok"),
     ] {
@@ -368,13 +359,13 @@ fn trap_that_an_earlier_release_has_run_stays_and_is_repeated() {
     assert_eq!(node.migrate(&[serial]), "ok");
     node.tables.level = level::KNOWN;
     assert_eq!(node.migrate(&[serial, FIRST]), "ok");
-    let view = "CREATE VIEW v AS SELECT id FROM m WHERE decimal(id) > 0";
-    let outcome = node.migrate(&[serial, FIRST, view]);
-    assert!(outcome.contains("Write CAST(decimal(id) AS TEXT) COLLATE decimal"), "{outcome}");
 
     let floats = "CREATE TABLE m (balance TEXT COLLATE decimal); INSERT INTO m VALUES ('0.25'); UPDATE m SET balance = balance * 2";
     let copy = Node::new(CheckedMigrations::ByLevel, level::KNOWN);
-    repeat(&copy.tables.sql, &[Migration { name: "m1".to_owned(), sql: floats.to_owned() }])
-        .unwrap();
+    repeat(
+        &copy.tables.sql,
+        &[Migration { name: "m1".to_owned(), sql: floats.to_owned(), exact: None }],
+    )
+    .unwrap();
     assert_eq!(copy.text("SELECT balance FROM m"), "0.5");
 }

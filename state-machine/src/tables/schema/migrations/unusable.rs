@@ -75,6 +75,11 @@ pub(super) fn refusal(
 }
 
 impl Unusable {
+    /// Whether it is this view, or can be the fault of this trigger.
+    pub(super) fn is_of(&self, name: &str) -> bool {
+        self.triggers.iter().chain([&self.target]).any(|own| own.eq_ignore_ascii_case(name))
+    }
+
     fn is_like(&self, other: &Self) -> bool {
         self.target.eq_ignore_ascii_case(&other.target)
             && self.verb == other.verb

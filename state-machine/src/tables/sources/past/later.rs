@@ -17,6 +17,8 @@ const WITHOUT: &str =
 struct Ran {
     migration: Migration,
     time_ms: u64,
+    /// Whether it was made exact for amounts. An earlier release has run it as it is written.
+    is_rewritten: bool,
 }
 
 /// The migrations that the past lacks.
@@ -28,11 +30,17 @@ pub(super) struct Later {
 }
 
 fn history(db: &Connection) -> rusqlite::Result<Vec<Ran>> {
+    let rewritten = migrations::rewritten_numbers(db)?;
     let read = |row: &rusqlite::Row<'_>| {
-        let (name, sql, time_ms): (_, _, i64) = row.try_into()?;
-        Ok(Ran { migration: Migration { name, sql }, time_ms: time_ms.cast_unsigned() })
+        let (number, name, sql, time_ms): (i64, _, _, i64) = row.try_into()?;
+        let migration = Migration { name, sql, exact: None };
+        Ok(Ran {
+            migration,
+            time_ms: time_ms.cast_unsigned(),
+            is_rewritten: rewritten.contains(&number),
+        })
     };
-    let select = "SELECT name, sql, time_ms FROM outrigger_migrations ORDER BY number";
+    let select = "SELECT number, name, sql, time_ms FROM outrigger_migrations ORDER BY number";
     db.prepare(select)?.query_map([], read)?.collect()
 }
 
@@ -73,7 +81,7 @@ impl Later {
         directory: Option<&Path>,
     ) -> Result<Self, SourceError> {
         let mut now = history(present)?.into_iter();
-        for Ran { migration: Migration { name, sql }, .. } in history(past)? {
+        for Ran { migration: Migration { name, sql, .. }, .. } in history(past)? {
             if !now.next().is_some_and(|it| is_same(&it.migration.sql, &sql)) {
                 return Err(SourceError::Refused(format!(
                     "the rows of that moment have gone through the migration {name}, but the cluster has not run that \
@@ -107,7 +115,8 @@ impl Later {
             let entry = (self.index + round, upgrade[0].time_ms);
             past.guard().enter(entry, None, Some(Secret::default()));
             let all: Vec<_> = upgrade.iter().map(|it| it.migration.clone()).collect();
-            migrations::repeat(past, &all).map_err(|why| {
+            let as_written = upgrade.iter().take_while(|ran| !ran.is_rewritten).count();
+            migrations::run_again(past, &all, as_written).map_err(|why| {
                 SourceError::Refused(format!(
                     "the later migrations cannot run on the rows of that moment: {why}. Choose a later moment, or {WITHOUT}"
                 ))

@@ -1,6 +1,5 @@
 //! Walks the tree of a statement, finds what each name means, and writes the SQL again with what the [rules](Rules) make of it.
 
-#[allow(clippy::wildcard_enum_match_arm, reason = "the tree has many kinds of nodes")]
 mod definitions;
 #[allow(clippy::wildcard_enum_match_arm, reason = "the tree has many kinds of nodes")]
 mod expressions;
@@ -12,10 +11,11 @@ mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sqlite3_parser::ast::{Cmd, Stmt};
+use sqlite3_parser::ast::Cmd;
 
+pub(super) use self::definitions::Role;
 use self::names::Scope;
-use self::queries::{Place, Query};
+use self::queries::Query;
 use super::catalog::{Catalog, Column};
 use super::rules::{Findings, Learned, Manner, Rules};
 use super::source::Source;
@@ -62,12 +62,13 @@ struct Reader<'a> {
     is_too_deep: bool,
 }
 
-/// Returns `None` for a statement that is nested too deeply.
+/// Returns `None` for a statement that is nested too deeply, or does not fit its role.
 pub(super) fn read<'a>(
     tree: &Cmd<'_>,
     source: &'a Source<'a>,
     catalog: &'a Catalog,
     parameters: &'a [Parameter],
+    role: &Role,
     manner: Manner,
 ) -> Option<Reading> {
     let (prefix, statement) = match tree {
@@ -76,7 +77,8 @@ pub(super) fn read<'a>(
         Cmd::Stmt(statement) => ("", statement),
     };
     let mut reader = Reader::new(source, catalog, parameters, manner);
-    let Query { sql, mut columns } = reader.until_settled(|reader| reader.statement(statement))?;
+    let Query { sql, mut columns } =
+        reader.until_settled(|reader| reader.in_role(statement, role))??;
 
     if !prefix.is_empty() {
         columns.clear();
@@ -123,15 +125,5 @@ impl<'a> Reader<'a> {
             }
         }
         None
-    }
-
-    fn statement(&mut self, statement: &Stmt<'_>) -> Query {
-        if let Stmt::Select(select) = statement {
-            return self.query(select, Place::Result);
-        }
-        self.write(statement).unwrap_or_else(|| {
-            self.definition(statement);
-            Query::default()
-        })
     }
 }

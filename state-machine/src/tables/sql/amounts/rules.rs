@@ -3,6 +3,7 @@
 mod arithmetic;
 mod comparisons;
 mod conversions;
+mod texts;
 
 use std::collections::BTreeSet;
 
@@ -13,26 +14,32 @@ use super::value::{Affinity, Collation, ColumnId, Exact, Kind, Order, Shape, Typ
 pub(super) use self::arithmetic::{Call, Sign};
 pub(super) use self::comparisons::Comparison;
 
-pub(super) const FLOATS: &str = "SQLite computes with floats here, so a decimal amount is no longer exact. \
-                                 Write decimal_add, decimal_sub, decimal_mul, decimal_div, decimal_sum or decimal_round, \
-                                 or say that a float will do: CAST(… AS REAL)";
 const MAX_SHOWN_BYTES: usize = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Manner {
-    /// Nothing changes, as in a migration or a view. The findings say what is wrong then.
+    /// Nothing changes, and each value has the type that SQLite gives it. A stored view is read so, because it runs as it is.
     AsWritten,
     /// Amounts compare and sort as numbers, and arithmetic is exact.
     Exact,
 }
 
-/// What a statement does wrongly.
+/// Why a statement is refused: it would be wrong or inexact, at least with some columns or values.
+#[derive(Clone, Debug)]
+pub(super) struct Fault {
+    /// The expression, as the library prints it. It is empty until the reader has named the expression around the fault.
+    pub(super) subject: String,
+    /// The rest of the sentence, and what to write instead.
+    pub(super) why: String,
+}
+
+/// What the rules have noticed in a statement.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
-    /// Why it is refused, with what to write: it is wrong or inexact, at least with some columns or values.
-    pub(super) faults: Vec<String>,
-    /// Whether a function of floats gets a value that only a `CAST` has made an amount. Its author may mean that.
-    pub(super) has_floats: bool,
+    /// The first one. Later faults often follow from it.
+    pub(super) fault: Option<Fault>,
+    /// Whether SQLite would compute an amount with floats if it ran the statement as it is written.
+    pub(super) replaces_floats: bool,
 }
 
 /// What a later part of a statement tells about an earlier part. It lasts from one reading to the next.
@@ -66,12 +73,6 @@ pub(super) fn shown(sql: &str) -> String {
     one_line(&sql[..end]) + if end < sql.len() { "…" } else { "" }
 }
 
-fn needs_order(value: &Value) -> String {
-    let amount = shown(&value.sql);
-    let collation = Order::for_words(value.of.has_words).name();
-    format!("{amount} needs the order of numbers. Write CAST({amount} AS TEXT) COLLATE {collation}")
-}
-
 impl Rules {
     pub(super) fn new(manner: Manner, learned: Learned) -> Self {
         Self {
@@ -87,8 +88,9 @@ impl Rules {
         self.manner == Manner::Exact
     }
 
-    pub(super) fn doubt(&mut self, why: String) {
-        self.findings.faults.push(why);
+    /// With an empty `subject`, the fault is that of the expression which is being read.
+    pub(super) fn refuse(&mut self, subject: &str, why: String) {
+        self.findings.fault.get_or_insert_with(|| Fault { subject: subject.to_owned(), why });
     }
 
     /// Returns the SQL of a value that meets an amount. `None` if it has no exact form.
@@ -99,7 +101,10 @@ impl Rules {
         match &value.exact {
             _ if !self.is_exact() => Some(value.sql.clone()),
             Exact::Same => Some(value.sql.clone()),
-            Exact::Other(sql) => Some(sql.clone()),
+            Exact::Other(sql) => {
+                self.findings.replaces_floats |= value.is_inexact() && !value.of.is_constant();
+                Some(sql.clone())
+            }
             Exact::After(columns) => {
                 // The statement is read again, and this text is dropped.
                 self.learned.columns.extend(columns);
@@ -126,7 +131,7 @@ impl Rules {
 
     /// Makes a value an amount that has this order. An index can have the same form.
     pub(super) fn sort_by(&mut self, value: &mut Value, order: Order) {
-        if self.manner == Manner::AsWritten || value.of.is_sorted_by(order) {
+        if !self.is_exact() || value.of.is_sorted_by(order) {
             return;
         }
         let has_words = order == Order::AmountsOrWords;
@@ -135,6 +140,9 @@ impl Rules {
 
         let sql = if is_float || may_be_anything && !has_words {
             self.digits(value)
+        } else if may_be_anything {
+            // The exact form of a part of JSON is right only for a number.
+            value.sql.clone()
         } else {
             self.exact_or_same(value)
         };
@@ -147,31 +155,15 @@ impl Rules {
             has_words,
             ..value.of
         };
-        *value = Value::new(self.collate(&format!("CAST({sql} AS TEXT)"), order), of);
+        value.sql = self.collate(&format!("CAST({sql} AS TEXT)"), order);
+        value.of = of;
+        value.exact = Exact::Same;
     }
 
     /// For a value by which rows are sorted or grouped.
     pub(super) fn sort(&mut self, value: &mut Value) {
-        if self.manner == Manner::AsWritten {
-            if value.of.lacks_order() {
-                self.doubt(needs_order(value));
-            }
-        } else if value.of.is_amount() {
+        if value.of.is_amount() {
             self.sort_by(value, Order::for_words(value.of.has_words));
-        }
-    }
-
-    /// For a column of a view. Other programs, such as the shell `sqlite3`, compare it as it is stored.
-    pub(super) fn check_column_of_view(&mut self, value: &Value) {
-        if value.of.is_plain_amount() && value.of.order().is_none() {
-            self.doubt(needs_order(value));
-        }
-    }
-
-    /// For a later part of a union whose first part is an amount. A number sorts before each amount.
-    pub(super) fn check_beside_amount(&mut self, value: &Value) {
-        if value.of.kind.is_number() {
-            self.doubt(needs_order(value));
         }
     }
 }

@@ -9,7 +9,7 @@ use sqlite3_parser::lexer::sql::Parser;
 use sqlite3_parser::{Bump, FallibleIterator};
 
 use crate::tables::sql::parameters;
-use crate::tables::sql::tokens::code;
+use crate::tables::sql::tokens::{Token, code};
 
 /// SQLite refuses a statement before it is nested so deeply.
 pub(super) const MAX_DEPTH: usize = 3_000;
@@ -151,6 +151,20 @@ impl<'a> Source<'a> {
 
     pub(super) fn text(&self) -> &str {
         &self.numbered
+    }
+
+    /// Returns the place and the spelling that the author has given to an expression which the library prints so.
+    pub(super) fn find(&self, printed: &str) -> Option<(usize, &'a str)> {
+        let wanted: Vec<_> = code(printed).collect();
+        let all: Vec<_> = code(self.written).collect();
+        let is_same = |tokens: &&[Token<'_>]| {
+            tokens.iter().zip(&wanted).all(|(token, wanted)| token.is(&[wanted.text]))
+        };
+
+        let found =
+            all.windows(wanted.len().max(1)).find(is_same).filter(|_| !wanted.is_empty())?;
+        let start = found.first()?.at;
+        Some((start, &self.written[start..found.last()?.end()]))
     }
 
     /// SQLite names a column without an alias by its text. `repeats`: how often its query has had the same expression before.

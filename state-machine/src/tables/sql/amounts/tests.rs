@@ -302,6 +302,82 @@ fn wrong_value_is_refused_with_what_to_write() {
     });
 }
 
+/// The values are those of PostgreSQL 15.
+#[test]
+fn whatever_asks_for_an_exact_number_gets_one() {
+    with_accounts(|sql| {
+        for (columns, expected) in [
+            (
+                "CAST(1999 AS NUMERIC(12, 2)) / 100, CAST(n AS DEC) / 4",
+                "19.9900000000000000,0.25000000000000000000",
+            ),
+            ("round(15 * decimal(0.075), 2), decimal(CAST(19.99 AS REAL))", "1.13,19.99"),
+            (r#"round(decimal('{"a": 2.675}' ->> 'a'), 2)"#, "2.68"),
+            (
+                "CAST(json_extract('[12345678901234567.89]', '$[0]') AS NUMERIC)",
+                "12345678901234567.89",
+            ),
+            (r#"CAST('["1.50"]' ->> 0 AS NUMERIC), CAST('[null]' ->> 0 AS NUMERIC)"#, "1.50,null"),
+            (
+                "least(balance, 10, NULL), greatest(NULL, balance, 10), least(NULL, NULL)",
+                "9.10,10,null",
+            ),
+            ("least(n, NULL, 7), greatest('a', 'b'), least(7, 7.5) / 2", "1,b,3.5"),
+            ("balance * least(n / 10.0, 0.3)", "0.9100000000000000000000"),
+            ("printf('%.2f|%7.1f|%d%%', balance - 8.095, balance, n)", "1.01|    9.1|1%"),
+            ("format('%+,.2f', balance * 1000 + 0.005)", "+9,100.01"),
+            ("printf('%.2f', balance + 12345678901234567)", "12345678901234576.10"),
+            ("json_array(balance, balance * 2, coalesce(NULL, balance, 0))", "9.10,18.20,9.10"),
+            ("json_type(json_object('a', balance), '$.a')", "real"),
+            (
+                "(balance > 0) IS NOT DISTINCT FROM NOT 0, 2 + 0 * sign(n) IS NOT DISTINCT FROM NOT 0",
+                "1,0",
+            ),
+        ] {
+            let statement = format!("SELECT {columns} FROM a WHERE n = 1");
+            assert_eq!(rows(sql, &statement), expected, "{statement}");
+        }
+        for (column, expected) in [
+            ("printf('%e', balance)", "printf('%e', balance) would format an amount as a float"),
+            ("printf(name, balance)", "would format an amount as a float"),
+            ("least(n, name)", "compare numbers with numbers"),
+            ("Balance*(balance+1 -Name)", "Name meets an amount, but has no certain type"),
+        ] {
+            let found = rows(sql, &format!("SELECT {column} FROM a"));
+            assert!(found.contains(expected), "{column}: {found}");
+        }
+    });
+}
+
+#[test]
+fn star_and_order_of_a_union_mean_the_same_beside_amounts() {
+    with_accounts(|sql| {
+        let join = "SELECT * FROM (SELECT name, sum(balance) FROM a WHERE n = 1 GROUP BY 1) x \
+                    FULL JOIN (SELECT name, n FROM a WHERE n = 2) y USING (name)";
+        for (statement, expected) in [
+            (
+                &*format!("{join} UNION ALL SELECT 'all', 1, sum(balance) FROM a ORDER BY 1"),
+                "all,1,2588.70,ann,9.10,null,bob,null,2",
+            ),
+            (
+                "SELECT n FROM a p WHERE n > 2 UNION SELECT balance FROM a ORDER BY p.n",
+                "-20.5,3,4,9.10,100.10,2500.00",
+            ),
+            (
+                "SELECT * FROM a p WHERE n = 2 UNION SELECT name, n, balance FROM a WHERE n = 1 ORDER BY p.n",
+                "bob,100.10,2,ann,1,9.10",
+            ),
+        ] {
+            assert_eq!(rows(sql, statement), expected, "{statement}");
+        }
+        let twins = rows(
+            sql,
+            "SELECT * FROM (SELECT n, n + 1 AS n FROM a) x UNION SELECT balance, 1 FROM a",
+        );
+        assert!(twins.contains("n is the name of two columns"), "{twins}");
+    });
+}
+
 #[test]
 fn result_that_was_a_number_becomes_a_text_only_for_a_program_that_asks() {
     with_accounts(|sql| {
@@ -497,52 +573,6 @@ fn logged_statement_is_repeated_as_it_is_with_the_functions_of_its_level() {
     });
 }
 
-#[test]
-fn migration_has_a_trap_only_where_no_column_can_bring_the_collation() {
-    for (statement, has_trap) in [
-        ("CREATE TABLE t (a, b, CHECK (decimal_sub(a, b) >= 0))", true),
-        ("CREATE TABLE t (a, CHECK (decimal(a) COLLATE decimal > 0))", true),
-        (
-            "CREATE TRIGGER g AFTER INSERT ON t WHEN decimal(new.a) > decimal(new.b) BEGIN SELECT 1; END",
-            true,
-        ),
-        ("CREATE VIEW v AS SELECT a FROM t ORDER BY decimal_mul(a, b)", true),
-        ("CREATE VIEW v AS SELECT decimal_sum(a) AS total FROM t", true),
-        ("UPDATE t SET a = decimal_mul(a, 2) / 3", true),
-        (
-            "CREATE TABLE t (a TEXT COLLATE decimal CHECK (a = decimal_add(b, c)), d AS (decimal_mul(a, 2)))",
-            false,
-        ),
-        (
-            "CREATE TABLE t (a, CHECK (CAST(decimal(a) AS TEXT) COLLATE decimal > 0 AND decimal(a) IS NOT NULL))",
-            false,
-        ),
-        (
-            "CREATE TABLE t (a DECIMAL(10, 2), CHECK (decimal_cmp(a, 0) > 0 AND decimal(a) COLLATE decimal > '0'))",
-            false,
-        ),
-        ("CREATE VIEW v AS SELECT CAST(a AS DECIMAL(10, 2)) AS b FROM t", false),
-        (
-            "CREATE TRIGGER g AFTER INSERT ON t BEGIN UPDATE u SET a = decimal_add(a, new.a), b = decimal(1); END",
-            false,
-        ),
-        ("CREATE TABLE t (a UNIQUE ON CONFLICT IGNORE, CHECK (decimal(a) >= lim * -1))", true),
-        ("CREATE TABLE t (a, CHECK (0 - lim <= decimal(a)))", true),
-        (
-            "CREATE TRIGGER g AFTER INSERT ON t WHEN decimal(new.a) < new.lim BEGIN SELECT 1; END",
-            true,
-        ),
-        ("CREATE VIEW v AS SELECT max(CAST(decimal(a) AS TEXT) COLLATE decimal, 0) FROM t", true),
-        (
-            "CREATE TABLE t (by TEXT, a DECIMAL(10, 2), CHECK (a BETWEEN decimal(1) AND decimal(2)))",
-            false,
-        ),
-        ("CREATE TABLE t (a, CHECK (decimal(a) >= '0' COLLATE decimal))", false),
-    ] {
-        assert_eq!(traps_in(statement).len(), usize::from(has_trap), "{statement}");
-    }
-}
-
 proptest! {
     #[test]
     fn no_text_causes_a_panic(words in prop::collection::vec(prop::sample::select(vec![
@@ -554,7 +584,7 @@ proptest! {
             let arena = Bump::new();
             let source = Source::new(&statement);
             let tree = parse(&arena, source.text())?;
-            reader::read(&tree, &source, &Catalog::default(), &[], Manner::Exact).map(drop)
+            reader::read(&tree, &source, &Catalog::default(), &[], &Role::Statement, Manner::Exact).map(drop)
         };
         prop_assert!(with_stack(read).unwrap().is_some());
     }

@@ -206,11 +206,6 @@ impl Type {
         }
     }
 
-    /// Whether this is a plain amount that SQLite would sort as a text.
-    pub(super) fn lacks_order(self) -> bool {
-        self.is_plain_amount() && self.order().is_none_or(|order| order == Order::Other)
-    }
-
     /// Whether SQLite sorts this amount by its value, as it stands.
     pub(super) fn is_sorted(self) -> bool {
         self.is_sorted_by(Order::for_words(self.has_words))
@@ -239,11 +234,17 @@ pub(super) struct Value {
     pub(super) sql: String,
     pub(super) of: Type,
     pub(super) exact: Exact,
+    /// For a message: its expression before any change, as the library prints it.
+    pub(super) written: String,
 }
 
 impl Value {
     pub(super) fn new(sql: String, of: Type) -> Self {
-        Self { sql, of, exact: Exact::Same }
+        Self::with_exact(sql, of, Exact::Same)
+    }
+
+    pub(super) fn with_exact(sql: String, of: Type, exact: Exact) -> Self {
+        Self { sql, of, exact, written: String::new() }
     }
 
     pub(super) fn of_kind(sql: String, kind: Kind) -> Self {
@@ -263,7 +264,7 @@ impl Value {
             (false, true) => Exact::Other(format!("'{digits}'")),
             (false, false) => Exact::Other(format!("decimal_add('{digits}', 0)")),
         };
-        Self { sql, of: Type { shape: Shape::Literal, ..Type::of(kind) }, exact }
+        Self::with_exact(sql, Type { shape: Shape::Literal, ..Type::of(kind) }, exact)
     }
 
     /// Whether SQLite has a float here that can differ from the number of PostgreSQL.

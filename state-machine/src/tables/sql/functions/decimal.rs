@@ -145,8 +145,17 @@ pub(crate) fn is_number(text: &str) -> bool {
     Parts::of(text).is_number()
 }
 
+/// Returns what a column with this scale stores for a text. `None` if that is no number, or has too many digits.
+pub(crate) fn as_amount(text: &str, scale: Option<u32>) -> Option<String> {
+    let number = Number::of(text.into()).ok()??;
+    match scale {
+        None => Some(number.to_string()),
+        Some(scale) => (scale <= MAX_SCALE).then(|| number.rounded_to(scale.into()).to_string()),
+    }
+}
+
 /// The collation. Indexes are stored in this order, so it must never change.
-pub(super) fn compare(x: &str, y: &str) -> Ordering {
+pub(crate) fn compare(x: &str, y: &str) -> Ordering {
     let (x, y) = (Parts::of(x), Parts::of(y));
     let ((sign, power, mut x), (other_sign, other_power, mut y)) =
         (x.significant(), y.significant());

@@ -23,7 +23,7 @@ fn invalid(why: &str) -> Error {
 }
 
 /// `column` names the column that is to store the value.
-fn number(value: ValueRef<'_>, column: Option<&str>) -> Result<Option<Number>> {
+pub(super) fn number(value: ValueRef<'_>, column: Option<&str>) -> Result<Option<Number>> {
     let is_bytes = matches!(value, ValueRef::Blob(_));
     let Some(text) = text_of(value).filter(|text| is_bytes || !is_number(text)) else {
         return Number::of(value);

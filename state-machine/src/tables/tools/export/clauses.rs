@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use crate::tables::sql::code;
-use crate::tables::sql::tokens::{Kind, Token};
+use crate::tables::sql::amounts::unquoted;
+use crate::tables::sql::tokens::{Kind, Token, whole_tokens};
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Rule<'a> {
@@ -37,36 +37,6 @@ pub(super) struct Table<'a> {
     close: usize,
 }
 
-/// Returns the tokens of some SQL. A name or a text with a doubled quote is one token.
-pub(super) fn words(sql: &str) -> Vec<Token<'_>> {
-    let mut all: Vec<Token<'_>> = Vec::new();
-    for token in code(sql) {
-        match all.last_mut() {
-            Some(last)
-                if [last.kind, token.kind] == [Kind::Quoted; 2]
-                    && end(last) == token.at
-                    && last.text.ends_with(&token.text[..1]) =>
-            {
-                last.text = &sql[last.at..end(&token)];
-            }
-            _ => all.push(token),
-        }
-    }
-    all
-}
-
-fn end(token: &Token<'_>) -> usize {
-    token.at + token.text.len()
-}
-
-fn name(token: &Token<'_>) -> String {
-    let (Kind::Quoted, Some(inner)) = (token.kind, token.text.get(1..token.text.len() - 1)) else {
-        return token.text.to_owned();
-    };
-    let quote = &token.text[token.text.len() - 1..];
-    inner.replace(&quote.repeat(2), quote)
-}
-
 /// Returns the place after the token at `at`, or after the brackets that open there.
 pub(super) fn after(tokens: &[Token<'_>], at: usize) -> usize {
     let mut depth = 0;
@@ -79,7 +49,7 @@ pub(super) fn after(tokens: &[Token<'_>], at: usize) -> usize {
 
 impl<'a> Table<'a> {
     pub(super) fn new(create: &'a str) -> Self {
-        let tokens = words(create);
+        let tokens: Vec<_> = whole_tokens(create).collect();
         let open = tokens.iter().position(|token| token.is(&["("])).unwrap_or(0);
         Self { create, open, close: after(&tokens, open).saturating_sub(1), tokens }
     }
@@ -89,7 +59,7 @@ impl<'a> Table<'a> {
     }
 
     fn text(&self, tokens: Range<usize>) -> &'a str {
-        &self.create[self.tokens[tokens.start].at..end(&self.tokens[tokens.end - 1])]
+        &self.create[self.tokens[tokens.start].at..self.tokens[tokens.end - 1].end()]
     }
 
     pub(super) fn clauses(&self) -> Vec<Clause<'a>> {
@@ -150,7 +120,7 @@ impl<'a> Table<'a> {
     }
 
     fn continues_literal(&self, at: usize) -> bool {
-        let touches = end(&self.tokens[at - 1]) == self.tokens[at].at;
+        let touches = self.tokens[at - 1].end() == self.tokens[at].at;
         self.is(at - 1, &["+", "-"])
             || touches
                 && !self.is(at - 1, &[")"])
@@ -165,8 +135,8 @@ impl<'a> Table<'a> {
         }
         let columns = self.tokens[parent + 1..at].iter().filter(|token| token.kind != Kind::Sign);
         let rule = Rule::Reference {
-            parent: name(&self.tokens[parent]),
-            columns: columns.map(name).collect(),
+            parent: unquoted(self.tokens[parent].text),
+            columns: columns.map(|token| unquoted(token.text)).collect(),
         };
 
         loop {
@@ -200,12 +170,12 @@ impl<'a> Table<'a> {
             comma = self.is(at, &[","]).then_some(text.len());
 
             let token = &self.tokens[at];
-            let before = at.checked_sub(1).map_or(0, |before| end(&self.tokens[before]));
+            let before = at.checked_sub(1).map_or(0, |before| self.tokens[before].end());
             if at > 0 && !is_kept[at - 1] && before == token.at && token.kind != Kind::Sign {
                 text.push(' ');
             }
-            text.push_str(&self.create[before..end(token)]);
+            text.push_str(&self.create[before..token.end()]);
         }
-        [text, self.create[end(&self.tokens[self.close])..].to_owned()]
+        [text, self.create[self.tokens[self.close].end()..].to_owned()]
     }
 }

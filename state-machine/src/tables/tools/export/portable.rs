@@ -2,9 +2,9 @@
 //!
 //! The oldest SQLite that counts is 3.40, which Debian 12 has. One unknown word in a schema makes it refuse the whole file.
 
-use super::clauses::{after, words};
+use super::clauses::after;
 use crate::tables::sql::modifiers::OF_DATES;
-use crate::tables::sql::tokens::{Kind, Token, calls};
+use crate::tables::sql::tokens::{Kind, Token, calls, whole_tokens};
 
 /// The functions that have come since, besides those that begin with `jsonb`. A test compares them with those of Python's SQLite.
 const NEW_FUNCTIONS: [&str; 15] = [
@@ -74,7 +74,7 @@ fn is_new_call(function: &Token<'_>, rest: &[Token<'_>], aggregates: &[String]) 
 
 /// `aggregates` has the names of all aggregate functions.
 pub(super) fn is_portable(sql: &str, aggregates: &[String]) -> bool {
-    let all = words(sql);
+    let all: Vec<_> = whole_tokens(sql).collect();
     all.iter().enumerate().all(|(at, token)| match &all[at + 1..] {
         _ if token.text.starts_with(|first: char| first.is_ascii_digit()) => {
             !token.text.contains('_')
@@ -89,7 +89,7 @@ pub(super) fn is_portable(sql: &str, aggregates: &[String]) -> bool {
 
 /// A plain SQLite refuses the clock in a `CHECK`, and an old row need not pass such a check today.
 pub(super) fn reads_clock(check: &str) -> bool {
-    let all = words(check);
+    let all: Vec<_> = whole_tokens(check).collect();
     let has_clock = |at: usize| {
         let time = usize::from(all[at].is(&["strftime"]));
         let given = arguments(&all[at + 1..]);

@@ -1,91 +1,91 @@
-//! Reads the expressions in tables, indexes, views and triggers. SQLite stores them as they are, so only their findings count.
+//! Reads a statement, or one part of a table, an index, a view or a trigger, with the names that are visible there.
 
-use sqlite3_parser::ast::{
-    AlterTableBody, ColumnConstraint, ColumnDefinition, CreateTableBody, Expr, Name,
-    NamedTableConstraint, Stmt, TableConstraint, TriggerCmd,
-};
+use sqlite3_parser::ast::{Expr, OneSelect, ResultColumn, Stmt};
 
 use super::Reader;
 use super::names::{Rows, Scope};
-use super::queries::Place;
-use crate::tables::sql::amounts::catalog::unquoted;
+use super::queries::{Place, Query};
 
-fn formulas<'e, 't>(column: &'e ColumnDefinition<'t>) -> impl Iterator<Item = &'e Expr<'t>> {
-    column.constraints.iter().filter_map(|named| match &named.constraint {
-        ColumnConstraint::Check(formula)
-        | ColumnConstraint::Default(formula)
-        | ColumnConstraint::Generated { expr: formula, .. } => Some(formula),
-        _ => None,
-    })
+/// What a text is for. An expression comes as the only column of a `SELECT`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::tables::sql::amounts) enum Role {
+    Statement,
+    /// The `SELECT` of a view, or of `CREATE TABLE … AS`.
+    Rows,
+    /// A `CHECK`, or the `WHERE` of an index.
+    Condition {
+        table: String,
+    },
+    /// A key of an index.
+    Key {
+        table: String,
+    },
+    /// A default, or the expression of a generated column.
+    Value {
+        table: String,
+        column: String,
+    },
+    /// The `WHEN` of a trigger.
+    When {
+        table: String,
+    },
+    /// A statement of a trigger.
+    Step {
+        table: String,
+    },
 }
 
-fn check<'e, 't>(named: &'e NamedTableConstraint<'t>) -> Option<&'e Expr<'t>> {
-    if let TableConstraint::Check(formula, _) = &named.constraint { Some(formula) } else { None }
+impl Role {
+    pub(in crate::tables::sql::amounts) fn is_of_expression(&self) -> bool {
+        !matches!(self, Self::Statement | Self::Rows | Self::Step { .. })
+    }
+}
+
+fn only_column<'e, 't>(statement: &'e Stmt<'t>) -> Option<&'e Expr<'t>> {
+    let Stmt::Select(select) = statement else { return None };
+    let OneSelect::Select { columns: [ResultColumn::Expr(expression, None)], .. } =
+        &select.body.select
+    else {
+        return None;
+    };
+    Some(expression)
 }
 
 impl Reader<'_> {
-    pub(super) fn definition(&mut self, statement: &Stmt<'_>) {
-        match statement {
-            Stmt::CreateView { select, .. } => drop(self.query(select, Place::View)),
-            Stmt::CreateTable { body: CreateTableBody::AsSelect(select), .. } => {
-                drop(self.query(select, Place::Value));
-            }
-            Stmt::CreateTable {
-                tbl_name,
-                body: CreateTableBody::ColumnsAndConstraints { columns, constraints, .. },
-                ..
-            } => {
-                let checks = constraints.unwrap_or_default().iter().filter_map(check);
-                self.in_table(&tbl_name.name, columns.iter().flat_map(formulas).chain(checks));
-            }
-            Stmt::AlterTable(table, AlterTableBody::AddColumn(column)) => {
-                self.in_table(&table.name, formulas(column));
-            }
-            Stmt::AlterTable(table, AlterTableBody::AddConstraint(named)) => {
-                self.in_table(&table.name, check(named).into_iter());
-            }
-            Stmt::CreateIndex { tbl_name, columns, where_clause, .. } => {
-                self.in_table(
-                    tbl_name,
-                    columns.iter().map(|column| &column.expr).chain(where_clause),
-                );
-            }
-            Stmt::CreateTrigger { tbl_name, when_clause, commands, .. } => {
-                let columns = self.columns_of(&unquoted(tbl_name.name.0));
-                let rows = ["new", "old"].map(|name| Rows::in_registers(name, &columns, true));
-                self.scopes.push(Scope::of(rows.into()));
-                self.clause("WHEN", when_clause.as_ref());
-                commands.iter().for_each(|command| self.command(command));
-                self.scopes.pop();
-            }
-            _ => {}
-        }
-    }
+    /// Returns `None` if the statement does not fit the role.
+    pub(super) fn in_role(&mut self, statement: &Stmt<'_>, role: &Role) -> Option<Query> {
+        let visible = self.visible_in(role);
+        self.scopes = vec![Scope::of(visible)];
 
-    fn in_table<'e, 't: 'e>(
-        &mut self,
-        table: &Name<'_>,
-        formulas: impl Iterator<Item = &'e Expr<'t>>,
-    ) {
-        let name = unquoted(table.0);
-        let rows = Rows::named(&name, self.columns_of(&name));
-        self.scopes.push(Scope::of(vec![rows]));
-        formulas.for_each(|formula| drop(self.expression(formula)));
-        self.scopes.pop();
-    }
-
-    fn command(&mut self, command: &TriggerCmd<'_>) {
-        match command {
-            TriggerCmd::Update { tbl_name, sets, from, where_clause, .. } => {
-                self.update(tbl_name, sets, from.as_ref(), where_clause.as_ref())
+        let sql = match (role, statement) {
+            (Role::Statement, Stmt::Select(select)) => {
+                return Some(self.query(select, Place::Result));
             }
-            TriggerCmd::Insert { tbl_name, col_names, select, upsert, .. } => {
-                self.insert(tbl_name, col_names.as_ref(), select, *upsert)
+            (Role::Rows, Stmt::Select(select)) => return Some(self.query(select, Place::Table)),
+            (Role::Step { .. }, Stmt::Select(select)) => self.query(select, Place::Value).sql,
+            (Role::Statement | Role::Rows | Role::Step { .. }, _) => return self.write(statement),
+            (Role::Condition { .. } | Role::When { .. }, _) => self.sql_of(only_column(statement)?),
+            // A query sorts and compares in the same form, so SQLite finds the index.
+            (Role::Key { .. }, _) => self.sorted(only_column(statement)?).0,
+            (Role::Value { table, column }, _) => {
+                let value = self.expression(only_column(statement)?);
+                let column = self.column(None, column);
+                self.rules.define(&value, table, &column)
             }
-            TriggerCmd::Delete { tbl_name, where_clause } => {
-                self.delete(tbl_name, where_clause.as_ref())
-            }
-            TriggerCmd::Select(select) => self.query(select, Place::Value).sql,
         };
+        Some(Query { sql, columns: Vec::new() })
+    }
+
+    fn visible_in(&mut self, role: &Role) -> Vec<Rows> {
+        match role {
+            Role::Statement | Role::Rows => Vec::new(),
+            Role::Condition { table } | Role::Key { table } | Role::Value { table, .. } => {
+                vec![Rows::named(table, self.columns_of(table))]
+            }
+            Role::When { table } | Role::Step { table } => {
+                let columns = self.columns_of(table);
+                ["new", "old"].map(|name| Rows::in_registers(name, &columns, true)).into()
+            }
+        }
     }
 }

@@ -9,6 +9,7 @@ use sqlite3_parser::ast::{
 use super::Reader;
 use super::names::value_of;
 use super::queries::{Place, direction, list};
+use super::writes::word_of;
 use crate::tables::sql::amounts::catalog::{Column, unquoted};
 use crate::tables::sql::amounts::rules::{Call, Comparison, Rules, Sign};
 use crate::tables::sql::amounts::source::MAX_DEPTH;
@@ -18,7 +19,7 @@ use crate::tables::sql::amounts::value::{
 use crate::tables::sql::functions::is_number;
 use crate::tables::sql::quoted;
 
-const RANGE: &str = "SQLite measures the RANGE of a window only on integers and floats, and not on an amount. \
+const RANGE: &str = "is measured on an amount, but SQLite measures only integers and floats. \
                      Write ROWS or GROUPS, or order by CAST(… AS REAL)";
 
 /// One side of a comparison: a value, a row of values, or a subquery with several columns.
@@ -147,6 +148,14 @@ impl Reader<'_> {
         self.depth += 1;
         let mut value = self.by_its_form(expression);
         self.depth -= 1;
+        if self.is_too_deep {
+            return value;
+        }
+
+        value.written = without_brackets(expression).to_string();
+        if let Some(fault) = self.rules.findings.fault.as_mut().filter(|it| it.subject.is_empty()) {
+            fault.subject.clone_from(&value.written);
+        }
 
         let has_added = self.rules.added_collations > added;
         if matches!(value.of.collation, Collation::Own(_))
@@ -234,7 +243,11 @@ impl Reader<'_> {
             Expr::Exists(select) => {
                 truth(format!("EXISTS ({})", self.query(select, Place::Value).sql))
             }
-            Expr::Raise(..) => Value::of_kind(expression.to_string(), Kind::Null),
+            Expr::Raise(resolution, Some(message)) => {
+                let sql = format!("RAISE({}, {})", word_of(*resolution), self.sql_of(message));
+                Value::of_kind(sql, Kind::Null)
+            }
+            Expr::Raise(_, None) => Value::of_kind(expression.to_string(), Kind::Null),
             Expr::IsNull(operand) => truth(format!("{} ISNULL", self.sql_of(operand))),
             Expr::NotNull(operand) => truth(format!("{} NOTNULL", self.sql_of(operand))),
             Expr::Like { lhs, not: is_negated, op, rhs, escape } => {
@@ -340,6 +353,7 @@ impl Reader<'_> {
             Compute(Sign),
             Compare(&'static str, Comparison),
             Join,
+            Extract,
             Other(&'static str, Kind),
         }
         let is_truth =
@@ -370,7 +384,7 @@ impl Reader<'_> {
             Operator::RightShift => Job::Other(">>", Kind::Integer),
             Operator::Concat => Job::Join,
             Operator::ArrowRight => Job::Other("->", Kind::Text),
-            Operator::ArrowRightShift => Job::Other("->>", Kind::Unknown),
+            Operator::ArrowRightShift => Job::Extract,
         };
         match job {
             Job::Compute(sign) => {
@@ -379,7 +393,17 @@ impl Reader<'_> {
                 self.rules.compute(&left, sign, &right)
             }
             Job::Compare(sign, comparison) => {
-                truth(self.compared(&[left, right], comparison).join(&format!(" {sign} ")))
+                let sides = self.compared(&[left, right], comparison);
+                // Without the brackets, `IS` and `NOT` would become one operator.
+                if sign == "IS" && sides[1].starts_with("NOT ") {
+                    return truth(format!("{} IS ({})", sides[0], sides[1]));
+                }
+                truth(sides.join(&format!(" {sign} ")))
+            }
+            Job::Extract => {
+                let document = self.expression(left);
+                let path = self.expression(right);
+                Rules::part_of_json(format!("{} ->> {}", document.sql, path.sql), &document, &path)
             }
             Job::Join => {
                 let parts = [self.expression(left), self.expression(right)];
@@ -552,7 +576,7 @@ impl Reader<'_> {
         }
         if let Some(clause) = &window.frame_clause {
             if has_amount && measures_values(clause) {
-                self.rules.doubt(RANGE.to_owned());
+                self.rules.refuse("RANGE", RANGE.to_owned());
             }
             sql.extend([" ", &frame(clause)]);
         }

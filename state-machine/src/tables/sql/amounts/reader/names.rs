@@ -19,6 +19,8 @@ pub(super) struct Rows {
     pub(super) needs_name: bool,
     /// The columns that `USING` has joined with an earlier table. `*` leaves them out.
     pub(super) joined: Vec<String>,
+    /// Whether it stands after `RIGHT JOIN` or `FULL JOIN`.
+    pub(super) is_right_join: bool,
 }
 
 pub(super) struct Alias {
@@ -58,6 +60,10 @@ impl Rows {
         self.name.as_ref().is_some_and(|own| own.eq_ignore_ascii_case(name))
     }
 
+    pub(super) fn has_joined(&self, column: &str) -> bool {
+        self.joined.iter().any(|name| name.eq_ignore_ascii_case(column))
+    }
+
     pub(super) fn column(&self, name: &str) -> Option<&Column> {
         self.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name))
     }
@@ -78,9 +84,11 @@ impl Scope {
 }
 
 pub(super) fn accuracy_of(value: &Value) -> Accuracy {
+    let is_of_json = value.of.kind == Kind::Unknown && value.exact != Exact::Same;
+
     if value.exact == Exact::Uncertain && !value.of.is_amount() {
         Accuracy::Uncertain
-    } else if value.of.kind == Kind::Fraction || value.is_inexact() {
+    } else if value.of.kind == Kind::Fraction || value.is_inexact() || is_of_json {
         Accuracy::Floats
     } else {
         Accuracy::Exact
@@ -91,10 +99,11 @@ pub(super) fn value_of(sql: String, column: &Column) -> Value {
     let exact = match (column.accuracy, column.id) {
         (Accuracy::Exact, _) => Exact::Same,
         (Accuracy::Floats, Some(id)) => Exact::After(vec![id]),
-        // A view cannot be changed.
+        // A stored view cannot be changed. A part of JSON is no result of arithmetic, so its float has the digits of its text.
+        (Accuracy::Floats, None) if column.of.kind == Kind::Unknown => Exact::Same,
         (Accuracy::Floats, None) | (Accuracy::Uncertain, _) => Exact::Uncertain,
     };
-    Value { sql, of: column.of, exact }
+    Value { sql, of: column.of, exact, written: column.written.clone() }
 }
 
 impl Reader<'_> {

@@ -7,9 +7,8 @@ use sqlite3_parser::ast::{
 
 use super::Reader;
 use super::expressions::{as_column, without_brackets};
-use super::names::{Alias, Scope, accuracy_of, value_of};
+use super::names::{Alias, Rows, Scope, accuracy_of, value_of};
 use crate::tables::sql::amounts::catalog::{Accuracy, Column, unquoted};
-use crate::tables::sql::amounts::rules::Manner;
 use crate::tables::sql::amounts::value::{
     Affinity, Collation, ColumnId, Kind, Order, Origin, Shape, Type, Value,
 };
@@ -20,9 +19,8 @@ use crate::tables::sql::quoted;
 pub(super) enum Place {
     /// The program.
     Result,
-    /// Another query, as a table.
+    /// Another query, as a table or a view.
     Table,
-    View,
     /// A comparison, as after `IN`.
     List,
     /// An expression, or a column that stores them.
@@ -43,10 +41,12 @@ struct Output {
     has_alias: bool,
     /// Its SQL before any change for the sake of its column.
     first_sql: String,
-    /// What the library prints for it. A term of `ORDER BY` can repeat that.
-    printed: String,
+    /// The table and the name of the column, if it is only that. A term of `ORDER BY` can name the column in another way.
+    source: Option<(Option<String>, String)>,
     /// The `*` for which it stands, with the position of that star.
     star: Option<(usize, String)>,
+    /// An earlier column of its table has the same name, so only a `*` can select it.
+    is_hidden_by_twin: bool,
     is_used: bool,
 }
 
@@ -110,8 +110,9 @@ impl Output {
             name,
             has_alias: false,
             first_sql,
-            printed: String::new(),
+            source: None,
             star: None,
+            is_hidden_by_twin: false,
             is_used: false,
         }
     }
@@ -142,6 +143,14 @@ fn columns_sql(outputs: &[Output]) -> String {
 }
 
 impl Part {
+    /// Returns a column that its `*` would lose, because a change of another column makes a list of the star.
+    fn lost_twin(&self) -> Option<&Output> {
+        let outputs = self.rows.first()?;
+        let is_listed =
+            |star: &_| outputs.iter().any(|other| other.star == *star && other.is_changed());
+        outputs.iter().find(|output| output.is_hidden_by_twin && is_listed(&output.star))
+    }
+
     fn sql(&self) -> String {
         let row = |outputs: &Vec<Output>| {
             if self.is_values {
@@ -164,11 +173,17 @@ fn order_of_compound(terms: &[SortedColumn<'_>], parts: &[Part]) -> String {
                 table.is_none() && output.name.eq_ignore_ascii_case(&name)
             })
         };
+        let is_repeated = |output: &Output| match (as_column(inner), &output.source) {
+            (Some((table, name)), Some((own_table, own_name))) => {
+                let tables = table.as_ref().zip(own_table.as_ref());
+                name.eq_ignore_ascii_case(own_name)
+                    && tables.is_none_or(|(table, own)| table.eq_ignore_ascii_case(own))
+            }
+            _ => output.value.written == printed,
+        };
         let rows = parts.iter().filter_map(|part| part.rows.first());
         let mut found = rows.filter_map(|row| {
-            row.iter()
-                .position(is_name)
-                .or_else(|| row.iter().position(|output| output.printed == printed))
+            row.iter().position(is_name).or_else(|| row.iter().position(is_repeated))
         });
 
         let sql = match (found.next().filter(|_| inner.is_integer().is_none()), &term.expr) {
@@ -204,9 +219,13 @@ impl Reader<'_> {
             || parts.iter().any(|part| part.compares);
         let width = parts[0].rows.first().map_or(0, Vec::len);
         let columns =
-            (0..width).map(|at| self.settle(&mut parts, (address(select), at), is_compared, place));
+            (0..width).map(|at| self.settle(&mut parts, (address(select), at), is_compared));
         let columns = columns.collect();
 
+        if let Some(twin) = parts.iter().find_map(Part::lost_twin) {
+            let why = "is the name of two columns beside an amount, so * cannot select both. Name the columns with AS";
+            self.rules.refuse(&twin.name, why.to_owned());
+        }
         sql.extend(parts.iter().map(Part::sql));
         if let Some(terms) = select.order_by.filter(|_| !compounds.is_empty()) {
             sql += &order_of_compound(terms, &parts);
@@ -382,10 +401,9 @@ impl Reader<'_> {
             .or(column)
             .or_else(|| needs_name.then(|| self.source.name_of(&expression.to_string(), repeats)));
 
-        let printed = without_brackets(expression).to_string();
         Output {
             has_alias,
-            printed,
+            source: as_column(expression),
             ..Output::new(value, name.unwrap_or_else(|| "?column?".to_owned()))
         }
     }
@@ -395,20 +413,28 @@ impl Reader<'_> {
         let table = table.map(unquoted);
         let mut outputs = Vec::new();
 
-        let all = self.scope().rows.iter().filter(|rows| !rows.needs_name);
-        for rows in all.filter(|rows| table.as_ref().is_none_or(|table| rows.has_name(table))) {
-            let is_joined = |column: &Column| {
-                rows.joined.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
-            };
-            let owner = rows.name.as_ref().map_or_default(|name| quoted(name) + ".");
-            for column in rows
-                .columns
-                .iter()
-                .filter(|column| !column.is_hidden && (table.is_some() || !is_joined(column)))
-            {
-                let value = value_of(format!("{owner}{}", quoted(&column.name)), column);
+        let all = &self.scope().rows;
+        let is_selected = |rows: &Rows| table.as_ref().is_none_or(|table| rows.has_name(table));
+        for (place, rows) in all.iter().enumerate() {
+            let columns = rows.columns.iter().filter(|column| {
+                !column.is_hidden && (table.is_some() || !rows.has_joined(&column.name))
+            });
+            for column in columns.filter(|_| !rows.needs_name && is_selected(rows)) {
+                // After a RIGHT or FULL JOIN, only the bare name of a common column has the value of either table.
+                let is_common = all[place + 1..]
+                    .iter()
+                    .any(|later| later.is_right_join && later.has_joined(&column.name));
+                let owner = rows.name.as_ref().filter(|_| !is_common);
+                let sql = owner.map_or_default(|name| quoted(name) + ".") + &quoted(&column.name);
+
+                let mut value = value_of(sql, column);
+                value.written.clone_from(&column.name);
+                let is_hidden_by_twin =
+                    rows.column(&column.name).is_some_and(|first| !std::ptr::eq(first, column));
                 outputs.push(Output {
                     star: Some((at, star.clone())),
+                    source: Some((rows.name.clone(), column.name.clone())),
+                    is_hidden_by_twin,
                     ..Output::new(value, column.name.clone())
                 });
             }
@@ -454,13 +480,7 @@ impl Reader<'_> {
     }
 
     /// Gives all parts one type at this column. A number of one part would sort before each amount of another part.
-    fn settle(
-        &mut self,
-        parts: &mut [Part],
-        id: ColumnId,
-        is_compared: bool,
-        place: Place,
-    ) -> Column {
+    fn settle(&mut self, parts: &mut [Part], id: ColumnId, is_compared: bool) -> Column {
         let rows = parts.iter_mut().flat_map(|part| &mut part.rows);
         let mut outputs: Vec<_> = rows.filter_map(|row| row.get_mut(id.1)).collect();
         let joined =
@@ -476,15 +496,9 @@ impl Reader<'_> {
             && outputs.iter().any(|output| is_computed(&output.value));
         let is_compared = is_compared || mixes || outputs.iter().any(|output| output.is_used);
 
-        if self.rules.manner == Manner::AsWritten {
-            let of_view = outputs.iter().filter(|_| place == Place::View);
-            of_view.for_each(|output| self.rules.check_column_of_view(&output.value));
-            if outputs[0].value.of.is_plain_amount() && is_compared {
-                for output in &*outputs {
-                    self.rules.check_beside_amount(&output.value);
-                }
-            }
-        } else if before.is_amount() && is_compared || self.rules.learned.columns.contains(&id) {
+        let is_needed =
+            before.is_amount() && is_compared || self.rules.learned.columns.contains(&id);
+        if is_needed && self.rules.is_exact() {
             let order = Order::for_words(before.has_words || before.kind == Kind::Text);
             for output in &mut *outputs {
                 self.make_amount(&mut output.value, order, !before.is_amount());
@@ -502,7 +516,9 @@ impl Reader<'_> {
 
         let accuracies = outputs.iter().map(|output| accuracy_of(&output.value));
         let accuracy = accuracies.max().filter(|_| !of.is_amount()).unwrap_or_default();
-        Column { name: outputs[0].name.clone(), of, id: Some(id), accuracy, ..Column::default() }
+        let name = outputs[0].name.clone();
+        let written = outputs[0].value.written.clone();
+        Column { name, written, of, id: Some(id), accuracy, ..Column::default() }
     }
 
     /// Returns the columns after `RETURNING`, which the scope of the statement already has.

@@ -83,6 +83,7 @@ impl Reader<'_> {
                     }
                 }
                 rows.joined.extend(joined.iter().cloned());
+                rows.is_right_join |= keeps_right;
                 all.push(rows);
             }
         }

@@ -11,10 +11,9 @@ use super::names::{Rows, Scope, value_of};
 use super::queries::{Place, Query, direction, list};
 use super::tables::index_sql;
 use crate::tables::sql::amounts::catalog::{Column, unquoted};
-use crate::tables::sql::amounts::rules::Manner;
 
 /// The table that a statement writes.
-pub(super) struct Target {
+struct Target {
     name: String,
     /// Under its alias, if it has one.
     rows: Rows,
@@ -33,26 +32,22 @@ impl Target {
     }
 }
 
-fn on_conflict(resolution: Option<ResolveType>) -> &'static str {
+pub(super) fn word_of(resolution: ResolveType) -> &'static str {
     match resolution {
-        None => "",
-        Some(ResolveType::Rollback) => " OR ROLLBACK",
-        Some(ResolveType::Abort) => " OR ABORT",
-        Some(ResolveType::Fail) => " OR FAIL",
-        Some(ResolveType::Ignore) => " OR IGNORE",
-        Some(ResolveType::Replace) => " OR REPLACE",
+        ResolveType::Rollback => "ROLLBACK",
+        ResolveType::Abort => "ABORT",
+        ResolveType::Fail => "FAIL",
+        ResolveType::Ignore => "IGNORE",
+        ResolveType::Replace => "REPLACE",
     }
+}
+
+fn on_conflict(resolution: Option<ResolveType>) -> String {
+    resolution.map_or_default(|resolution| format!(" OR {}", word_of(resolution)))
 }
 
 fn names_sql(names: &DistinctNames<'_>) -> String {
     format!("({})", list(names.iter().map(ToString::to_string)))
-}
-
-/// It has to stay equal to an index, so nothing in it changes.
-fn conflict_sql(UpsertIndex { targets, where_clause }: &UpsertIndex<'_>) -> String {
-    let targets = list(targets.iter().map(|target| target.expr.to_string() + &direction(target)));
-    let condition = where_clause.as_ref().map(|condition| format!(" WHERE {condition}"));
-    format!(" ({targets}){}", condition.unwrap_or_default())
 }
 
 impl Reader<'_> {
@@ -132,7 +127,7 @@ impl Reader<'_> {
         columns: Option<&[ResultColumn<'_>]>,
     ) -> Query {
         let Target { name, mut rows } = self.target(table);
-        if self.rules.manner != Manner::AsWritten {
+        if self.rules.is_exact() {
             rows = Rows { needs_name: false, ..Rows::in_registers(&name, &rows.columns, false) };
         }
         self.scopes.push(Scope::of(vec![rows]));
@@ -142,7 +137,7 @@ impl Reader<'_> {
     }
 
     /// Returns all that follows the names of the columns.
-    pub(super) fn insert(
+    fn insert(
         &mut self,
         table: &QualifiedName<'_>,
         names: Option<&DistinctNames<'_>>,
@@ -169,7 +164,8 @@ impl Reader<'_> {
         let excluded = Rows::in_registers("excluded", &target.rows.columns, false);
         self.scopes.push(Scope::of(vec![target.rows.clone(), excluded]));
         while let Some(Upsert { index, do_clause, next }) = upsert {
-            sql.extend([" ON CONFLICT", &index.as_ref().map_or_default(conflict_sql)]);
+            let key = index.as_ref().map_or_default(|index| self.conflict(index, &target));
+            sql.extend([" ON CONFLICT", &key]);
             match do_clause {
                 UpsertDo::Nothing => sql += " DO NOTHING",
                 UpsertDo::Set { sets, where_clause } => {
@@ -186,8 +182,22 @@ impl Reader<'_> {
         sql
     }
 
+    /// It has to stay equal to an index, so it changes only if the rules have changed the table's indexes.
+    fn conflict(&mut self, index: &UpsertIndex<'_>, target: &Target) -> String {
+        let is_rewritten = self.catalog.has_rewritten_key(&target.name);
+        let keys = list(index.targets.iter().map(|key| {
+            let sql = if is_rewritten { self.sorted(&key.expr).0 } else { key.expr.to_string() };
+            sql + &direction(key)
+        }));
+        let condition = index.where_clause.as_ref().map_or_default(|condition| {
+            let sql = if is_rewritten { self.sql_of(condition) } else { condition.to_string() };
+            format!(" WHERE {sql}")
+        });
+        format!(" ({keys}){condition}")
+    }
+
     /// Returns all that follows the table.
-    pub(super) fn update(
+    fn update(
         &mut self,
         table: &QualifiedName<'_>,
         sets: &[Set<'_>],
@@ -204,11 +214,7 @@ impl Reader<'_> {
     }
 
     /// Returns the `WHERE`.
-    pub(super) fn delete(
-        &mut self,
-        table: &QualifiedName<'_>,
-        condition: Option<&Expr<'_>>,
-    ) -> String {
+    fn delete(&mut self, table: &QualifiedName<'_>, condition: Option<&Expr<'_>>) -> String {
         let target = self.target(table);
         self.scopes.push(Scope::of(vec![target.rows]));
         let sql = self.clause("WHERE", condition);

@@ -1,6 +1,6 @@
 //! Operators, functions and aggregates of numbers, and the choices among values.
 
-use super::{FLOATS, Manner, Rules, needs_order, shown};
+use super::Rules;
 use crate::tables::sql::amounts::value::{
     Exact, Kind, Order, Origin, Shape, ToInteger, Type, Value,
 };
@@ -59,7 +59,7 @@ const OF_TEXTS: [&str; 22] = [
     "datetime",
     "strftime",
 ];
-const JOINED: &str = "SQLite joins texts with || before it computes, so this would compute with the joined text. \
+const JOINED: &str = "would compute with a joined text, because SQLite joins texts with || before it computes. \
                       Write brackets, as in name || (amount * 2)";
 const OF_FLOATS: [&str; 9] =
     ["julianday", "percent_rank", "cume_dist", "pi", "exp", "ln", "log", "log2", "log10"];
@@ -108,7 +108,7 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    fn with(&self, name: &str, arguments: &[&str]) -> String {
+    pub(super) fn with(&self, name: &str, arguments: &[&str]) -> String {
         let distinct = if self.is_distinct { "DISTINCT " } else { "" };
         format!("{name}({distinct}{}{}){}", arguments.join(", "), self.order, self.tail)
     }
@@ -166,7 +166,7 @@ fn without_amount(sql: String, kind: Kind, exact: impl FnOnce() -> Exact) -> Val
         Kind::Null | Kind::Float => Exact::Same,
         Kind::GivenFloat | Kind::Text | Kind::Unknown | Kind::Amount => Exact::Uncertain,
     };
-    Value { exact, ..Value::of_kind(sql, kind) }
+    Value::with_exact(sql, Type::of(kind), exact)
 }
 
 impl Rules {
@@ -189,7 +189,7 @@ impl Rules {
                 UNCERTAIN
             }
         };
-        self.doubt(format!("{} meets an amount, but {advice}", shown(&value.sql)));
+        self.refuse(&value.written, format!("meets an amount, but {advice}"));
         value.sql.clone()
     }
 
@@ -204,16 +204,14 @@ impl Rules {
         let has = |kind| operands.iter().any(|operand| operand.of.kind == kind);
         let is_plain = origin == Origin::Plain;
 
-        // These have always given a float, and do so in PostgreSQL.
-        if has(Kind::Float) && !is_plain || has(Kind::GivenFloat) && origin == Origin::Cast {
-            return Value::of_kind(sql, Kind::Float);
-        } else if !self.is_exact() {
-            if is_plain {
-                self.doubt(FLOATS.to_owned());
-            }
+        // An amount and a float give a float in PostgreSQL, too. For a plain amount that is refused below, as a likely mistake.
+        let has_float =
+            has(Kind::Float) && !is_plain || has(Kind::GivenFloat) && origin == Origin::Cast;
+        if has_float || !self.is_exact() {
             return Value::of_kind(sql, Kind::Float);
         }
 
+        self.findings.replaces_floats = true;
         self.computes_plainly |= is_plain;
         let exact: Vec<_> = operands.iter().map(|operand| self.operand(operand)).collect();
         Value::new(write(&exact), Type { is_computed: true, ..Type::amount(origin) })
@@ -226,7 +224,7 @@ impl Rules {
 
     fn compute_as(&mut self, sql: String, left: &Value, sign: Sign, right: &Value) -> Value {
         if self.is_exact() && [left, right].iter().any(|side| side.of.shape == Shape::Joined) {
-            self.doubt(JOINED.to_owned());
+            self.refuse("", JOINED.to_owned());
         }
         let kind = kind_of(left.of.kind, sign, right.of.kind);
         let function = sign.function(kind);
@@ -263,7 +261,7 @@ impl Rules {
             let is_same = values.iter().all(|value| value.exact == Exact::Same);
             let exact =
                 if is_same { Exact::Same } else { Exact::of(values.iter().copied(), &write) };
-            return Value { sql, of, exact };
+            return Value::with_exact(sql, of, exact);
         }
 
         let texts: Vec<_> = values.iter().map(|value| self.as_text(value)).collect();
@@ -279,7 +277,7 @@ impl Rules {
     }
 
     pub(crate) fn call(&mut self, mut call: Call) -> Value {
-        if call.is_distinct && self.manner != Manner::AsWritten {
+        if call.is_distinct {
             call.arguments.iter_mut().for_each(|argument| self.sort(argument));
         }
         let choices = call.choices();
@@ -295,6 +293,8 @@ impl Rules {
                 })
             }
             ("min" | "max" | "nullif", _) => self.extreme(call),
+            ("least" | "greatest", _) => self.extreme_without_nulls(&call),
+            ("json_extract", [document, path]) => Self::part_of_json(call.sql(), document, path),
             ("mod", [left, right]) => self.compute_as(call.sql(), left, Sign::Remainder, right),
             ("sum" | "avg" | "abs" | "floor" | "ceil" | "ceiling" | "trunc" | "round", [_])
             | ("round", [_, _]) => self.function_of_number(&call),
@@ -320,7 +320,7 @@ impl Rules {
                     call.with(&call.spelling, &texts.iter().map(String::as_str).collect::<Vec<_>>())
                 })
             };
-            return Value { sql: call.sql(), of, exact };
+            return Value::with_exact(call.sql(), of, exact);
         }
 
         // Beside numbers, a parameter has always left the result a number.
@@ -332,14 +332,32 @@ impl Rules {
         }
 
         for argument in &mut call.arguments {
-            let lacks_order = argument.of.lacks_order();
-            if self.manner == Manner::AsWritten && (lacks_order || argument.of.kind.is_number()) {
-                self.doubt(needs_order(argument));
-            }
             self.sort_by(argument, Order::for_words(of.has_words));
         }
-        of.has_numbers &= self.manner == Manner::AsWritten;
+        of.has_numbers &= !self.is_exact();
         Value::new(call.sql(), of)
+    }
+
+    /// For `least` and `greatest`. Our functions cannot see a collation, so amounts have functions of their own.
+    fn extreme_without_nulls(&mut self, call: &Call) -> Value {
+        let of = Type::choice(call.arguments.iter().map(|argument| argument.of));
+        let function = format!("outrigger_{}", call.name);
+        if of.is_amount() {
+            let operands: Vec<_> = call.arguments.iter().collect();
+            return self.with_amount(call.sql(), &operands, |exact| {
+                format!("{function}({})", exact.join(", "))
+            });
+        }
+
+        let is_integer = |value: &Value| {
+            matches!(value.of.kind, Kind::Integer | Kind::Null) && value.exact == Exact::Same
+        };
+        if of.kind == Kind::Text || call.arguments.iter().all(is_integer) {
+            return Value::new(call.sql(), of);
+        }
+        without_amount(call.sql(), of.kind, || {
+            Exact::of(&call.arguments, |exact| call.with(&function, exact))
+        })
     }
 
     fn function_of_number(&mut self, call: &Call) -> Value {
@@ -371,10 +389,19 @@ impl Rules {
     }
 
     fn decimal_function(&mut self, mut call: Call) -> Value {
-        // These two give a float all its digits, on purpose.
-        let takes_floats = matches!(&*call.name, "decimal" | "decimal_exp");
+        let converts = matches!(&*call.name, "decimal" | "decimal_exp");
+        if let Some(argument) = call.arguments.first_mut().filter(|_| converts && self.is_exact()) {
+            // SQLite's extension gives a float all its binary digits, so 0.075 would be less than 0.075.
+            let kind = argument.of.kind;
+            let is_float = matches!(kind, Kind::Fraction | Kind::Float | Kind::GivenFloat);
+            if is_float || kind == Kind::Unknown {
+                self.findings.replaces_floats |= is_float;
+                argument.sql = self.as_amount(argument);
+            }
+        }
+
         let count = if call.name == "decimal_round" { 1 } else { 2 };
-        for argument in call.arguments.iter_mut().take(count).filter(|_| !takes_floats) {
+        for argument in call.arguments.iter_mut().take(count).filter(|_| !converts) {
             let is_computed = argument.is_inexact() && !argument.of.is_constant();
             if is_computed && self.is_exact() && matches!(argument.exact, Exact::Other(_)) {
                 // Without further zeros, the result has the digits that a right float has given.
@@ -395,33 +422,36 @@ impl Rules {
         }
     }
 
-    fn other_function(&mut self, mut call: Call) -> Value {
-        let name = &*call.name;
-        if let Some(amount) = call.amount().filter(|_| INEXACT.contains(&name)) {
-            if self.is_exact() && amount.of.origin != Origin::Cast {
-                let instead = if name == "total" {
-                    "coalesce(sum(…), 0)"
-                } else {
-                    "this part in your program"
-                };
-                self.doubt(format!(
-                    "{name}() computes with floats, so an amount would no longer be exact. \
-                     Write {instead}, or say that a float will do: CAST(… AS REAL)"
-                ));
-            } else if amount.of.origin == Origin::Plain {
-                self.doubt(FLOATS.to_owned());
-            } else {
-                self.findings.has_floats = true;
-            }
-        }
-        if name.starts_with("json") {
-            // As in PostgreSQL, and as from SQLite's own arithmetic, JSON gets a number.
-            let amounts = call.arguments.iter_mut().filter(|argument| argument.of.is_computed);
-            for amount in amounts.filter(|argument| !argument.of.has_words) {
-                amount.sql = format!("json({})", amount.sql);
-            }
+    /// A value that only a cast has made an amount passes, because it may have been a float before.
+    fn refuse_floats(&mut self, call: &Call) {
+        let is_stored =
+            |argument: &Value| argument.of.is_amount() && argument.of.origin != Origin::Cast;
+        if !INEXACT.contains(&&*call.name) || !call.arguments.iter().any(is_stored) {
+            return;
         }
 
+        let instead = if call.name == "total" {
+            "coalesce(sum(…), 0)"
+        } else {
+            "this part in your program"
+        };
+        self.findings.replaces_floats = true;
+        self.refuse(
+            "",
+            format!(
+                "computes with floats, so an amount would no longer be exact. \
+                 Write {instead}, or say that a float will do: CAST(… AS REAL)"
+            ),
+        );
+    }
+
+    fn other_function(&mut self, mut call: Call) -> Value {
+        if self.is_exact() && call.amount().is_some() {
+            self.refuse_floats(&call);
+            self.write_as_text(&mut call);
+        }
+
+        let name = &*call.name;
         let has_modifier = name == "unixepoch" && call.arguments.len() > 1;
         let kind = if OF_INTEGERS.contains(&name) && !has_modifier {
             Kind::Integer

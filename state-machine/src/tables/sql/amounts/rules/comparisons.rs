@@ -2,10 +2,10 @@
 //!
 //! One side, the *anchor*, brings the collation. The other side becomes the text of a number, without a collation of its own.
 
-use super::{Manner, Rules, needs_order, shown};
+use super::Rules;
 use crate::tables::sql::amounts::catalog::Column;
 use crate::tables::sql::amounts::value::{
-    Affinity, Collation, ColumnId, Exact, Kind, Order, Origin, Shape, Type, Value,
+    Affinity, Collation, ColumnId, Kind, Order, Shape, Type, Value,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -63,21 +63,18 @@ fn uncover(operands: &mut [&mut Value]) {
 impl Rules {
     /// `operands` has the left side, and then each value with which it is compared.
     pub(crate) fn compare(&mut self, operands: &mut [&mut Value], comparison: Comparison) {
+        if !self.is_exact() {
+            return;
+        }
         let all: Vec<_> = operands.iter().map(|operand| operand.of).collect();
         if !all.iter().any(|of| of.is_amount()) {
             uncover(operands);
         }
-        let Some((left, others)) = operands.split_first_mut() else { return };
         let is_null = |of: &Type| of.kind == Kind::Null;
 
         let has_amount = all.iter().any(|of| of.is_amount());
         let has_no_result = is_null(&all[0]) || all[1..].iter().all(is_null);
         if has_no_result || !has_amount && !meets_number(&all) || is_of_texts(&all, comparison) {
-            return;
-        } else if self.manner == Manner::AsWritten {
-            for other in &*others {
-                self.judge(left, other, comparison);
-            }
             return;
         }
 
@@ -155,15 +152,7 @@ impl Rules {
     ) {
         let all = [value.of, Type { shape: Shape::Column, ..column }];
         let has_amount = all.iter().any(|of| of.is_amount());
-        if !has_amount || is_of_texts(&all, Comparison::Equality) {
-            return;
-        } else if self.manner == Manner::AsWritten {
-            if value.of.lacks_order()
-                && column.kind.is_number()
-                && column.affinity != Affinity::Number
-            {
-                self.doubt(needs_order(value));
-            }
+        if !self.is_exact() || !has_amount || is_of_texts(&all, Comparison::Equality) {
             return;
         }
 
@@ -182,48 +171,9 @@ impl Rules {
             if let Some(id) = column.id {
                 self.learned.columns.insert(id);
             } else if keeps_right {
-                self.doubt(format!(
-                    "the column {} is an amount in only one of the joined tables. Write the join with ON",
-                    shown(&column.name)
-                ));
+                let why = "is an amount in only one of the joined tables. Write the join with ON";
+                self.refuse(&column.name, why.to_owned());
             }
         }
-    }
-
-    /// Notes whether SQLite gets a comparison wrong as it is written.
-    fn judge(&mut self, left: &Value, right: &Value, comparison: Comparison) {
-        let is_amount_left = left.of.is_amount() && left.of.origin == Origin::Plain;
-        let (amount, other) = if is_amount_left { (left, right) } else { (right, left) };
-        let deciding =
-            if comparison == Comparison::List { &[left.of][..] } else { &[left.of, right.of] };
-
-        // A column converts the other side, and a column of amounts also brings its collation.
-        let has_column = deciding.iter().any(|of| {
-            of.shape == Shape::Column && !of.lacks_order() || of.affinity == Affinity::Number
-        });
-        if !amount.of.is_plain_amount() || other.of.kind == Kind::Null || has_column {
-            return;
-        }
-
-        let has_order = deciding.iter().any(|of| {
-            of.collation == Collation::Spread
-                || of.order().is_some_and(|order| order != Order::Other)
-        });
-        let converts = deciding.iter().any(|of| of.affinity == Affinity::Text);
-        let is_number = other.of.kind.is_number() || other.exact == Exact::Uncertain;
-        let is_text = matches!(other.of.kind, Kind::Digits | Kind::Text | Kind::Amount);
-        let has_numbers = amount.of.has_numbers || other.of.has_numbers;
-
-        let why = if has_order && (converts || is_text && !has_numbers) {
-            return;
-        } else if has_order && is_number && other.of.shape == Shape::Literal && !has_numbers {
-            let number = shown(&other.sql);
-            format!("the number {number} is less than each decimal amount here. Write '{number}'")
-        } else if is_number && comparison == Comparison::List {
-            needs_order(left)
-        } else {
-            needs_order(amount)
-        };
-        self.doubt(why);
     }
 }

@@ -4,7 +4,7 @@ use rusqlite::Connection;
 use rusqlite::types::Value;
 use sqlite3_parser::Bump;
 
-use super::super::{Catalog, Manner, Source, parse, reader};
+use super::super::{Catalog, Manner, Role, Source, parse, reader};
 
 const TABLES: &str = r#"
     CREATE TABLE t (id INTEGER PRIMARY KEY, a, b TEXT, "odd ""name", [key]); CREATE INDEX i ON t (a);
@@ -18,7 +18,7 @@ const STATEMENTS: &str = r#"
     SELECT 0x1F, 1_000, 1e3, .5, 5., x'0a', X'', 'it''s', '', NULL, TRUE, false, CURRENT_TIME, current_date, CURRENT_TIMESTAMP
     SELECT a & 1 | 2 << 3 >> 4, a % 2 * 3 / 4, a || b || 'c', b -> '$.a' ->> 'b', a == 1, a != 2, a < 1 = b > 2 FROM t
     SELECT a IS NULL, a IS NOT NULL, a ISNULL, a NOTNULL, a NOT NULL, a IS TRUE, a IS NOT FALSE, a IS b, a IS NOT b FROM t
-    SELECT a IS DISTINCT FROM b, a IS NOT DISTINCT FROM b, a IS NOT DISTINCT FROM NULL, NOT a = b, NOT a IS DISTINCT FROM b FROM t
+    SELECT a IS DISTINCT FROM b, a IS NOT DISTINCT FROM b, a IS NOT DISTINCT FROM NULL, NOT a = b, NOT a IS DISTINCT FROM b, a IS NOT DISTINCT FROM NOT b FROM t
     SELECT b LIKE 'a', b NOT LIKE 'a' ESCAPE '!', b GLOB '*', b NOT GLOB '*', like('a', b), replace(b, 'a', 'b') FROM t
     SELECT a BETWEEN 1 AND 2 AND b, a NOT BETWEEN b AND 2 OR b, a IN (), a NOT IN (1, 2), a IN one, a NOT IN main.one, a IN ((SELECT x FROM one)) FROM t
     SELECT CASE a WHEN 1 THEN 2 WHEN 3 THEN 4 END, CASE WHEN a THEN 1 ELSE 2 END, iif(a, 1, 2), EXISTS (SELECT 1), NOT EXISTS (SELECT * FROM u) FROM t
@@ -67,8 +67,16 @@ fn statement_that_is_written_again_compiles_to_the_same_program() {
         let arena = Bump::new();
         let source = Source::new(statement);
         let tree = parse(&arena, source.text()).unwrap_or_else(|| panic!("{statement}"));
-        let again =
-            reader::read(&tree, &source, &Catalog::default(), &[], Manner::AsWritten).unwrap().sql;
+        let again = reader::read(
+            &tree,
+            &source,
+            &Catalog::default(),
+            &[],
+            &Role::Statement,
+            Manner::AsWritten,
+        )
+        .unwrap()
+        .sql;
         if program(&db, &again) != program(&db, statement) {
             different.push(again);
         }
