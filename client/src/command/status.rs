@@ -353,7 +353,7 @@ mod tests {
         let busy = "busy with entries 1000001 to 1000009 for 4 s";
         let status = NodeStatus { state_machine: busy.to_owned(), ..NodeStatus::default() };
         let told = ("h:1".parse().unwrap(), Ok(Details { status, ..Details::default() }));
-        let text = table_of_statuses(&[told], &[]);
+        let text = table_of_statuses(&[told], &[], None);
         assert!(text.contains(busy) && !text.contains("fails"), "{text}");
     }
 

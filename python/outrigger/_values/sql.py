@@ -205,7 +205,7 @@ def _reader(rules: Values, kind: Any, columns: tuple[str, ...]) -> Callable[[Any
         for at in exact:
             if type(row[at]) is float and rules.has_exact_amounts:
                 raise TypeError(f"SQLite has computed or stored {columns[at]} as a float, and it is read as a Decimal. "
-                                "Declare money TEXT COLLATE decimal, and write decimal_sum, decimal_add or decimal_mul")
+                                "Declare money NUMERIC, or write CAST(… AS NUMERIC) around the values")
         if texts:
             row = list(row)
             for at, read in texts:

@@ -72,7 +72,7 @@ pub(super) enum Unclear {
     )]
     NoInteger,
     #[error(
-        "would lose digits as a float. Declare the column TEXT COLLATE decimal, or Numeric in a model, or round the value"
+        "would lose digits as a float. Declare the column NUMERIC, or Numeric in a model, or round the value"
     )]
     Digits,
     #[error("can mean two dates. Add --dates dmy or --dates mdy")]

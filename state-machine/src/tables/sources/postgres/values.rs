@@ -47,7 +47,7 @@ pub(super) enum Lost {
         "is no number that a program can store. Replace it in PostgreSQL, for example with NULL"
     )]
     Number,
-    #[error("would lose digits. Declare the column TEXT COLLATE decimal, or Numeric in a model")]
+    #[error("would lose digits. Declare the column NUMERIC, or Numeric in a model")]
     Digits,
     #[error(
         "is no time within the years 1 to 9999, so a program cannot read it. Replace it in PostgreSQL, for example with NULL"
@@ -111,7 +111,7 @@ impl Base {
         match self {
             Self::Boolean => "BOOLEAN",
             Self::Integer => "INTEGER",
-            Self::Numeric => "TEXT COLLATE decimal",
+            Self::Numeric => "NUMERIC",
             Self::Float => "REAL",
             Self::Date => "DATE",
             Self::Timestamp => "DATETIME",
