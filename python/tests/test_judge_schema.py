@@ -41,9 +41,9 @@ from outrigger import App, Refused, Sandbox, SqlError, Transaction
 COVERING_DRAWS = 800
 USES_OF_FORM = 3
 # They share their rows and one migration. A larger schema makes each of its statements slower.
-EXPRESSIONS_OF_BATCH = 5
+EXPRESSIONS_OF_BATCH = 6
 LEAST_EQUAL = 0.9
-MOST_SHOWN = 3
+MOST_SHOWN = 5
 
 AMOUNT = "TEXT COLLATE decimal"
 FEES = f"CREATE TABLE fees (calls INTEGER, amount {AMOUNT}) STRICT"
@@ -81,6 +81,10 @@ KNOWN = {
         [FEES, CALLS, "UPDATE fees SET amount = round(calls * 0.00035, 2)"], [stored("0.11")]
     ),
     "a default with zeros": Trial([with_rule("DEFAULT 49.00")], [Step(CALLS), stored("49.00")]),
+    "an added default with a sign": Trial(
+        [FEES, CALLS, f"ALTER TABLE fees ADD COLUMN rate {AMOUNT} DEFAULT +1.10"],
+        [Step("SELECT rate FROM fees", [("1.10",)])],
+    ),
     "a small literal": Trial([FEES, "INSERT INTO fees VALUES (1, 0.00001)"], [stored("0.00001")]),
     "cents become an amount": Trial(
         [FEES, OLD, OLD_ROW, "INSERT INTO fees SELECT 1, cents * 0.01 FROM old"], [stored("19.99")]

@@ -180,40 +180,40 @@ class Placing:
     def sorted_answers(self) -> list[Answer]:
         return sorted(self.answers, key=lambda it: (it.value is None, it.value or 0, it.id))
 
-    def reading(self, table: str) -> Step:
+    def reading(self, table: str, by_value: bool = False) -> Step:
         """The order shows whether the column is an amount."""
-        right = [
-            (it.id, digits(it.value), digits(it.rounded), it.holds) for it in self.sorted_answers()
-        ]
-        return Step(
-            f"SELECT id, result, rounded, holds FROM {table} ORDER BY result NULLS LAST, id", right
-        )
+        query = f"SELECT id, result, rounded, holds FROM {table} ORDER BY result NULLS LAST, id"
+        answers = self.sorted_answers()
+        with_digits = [(it.id, digits(it.value), digits(it.rounded), it.holds) for it in answers]
+        return Step(query, answers if by_value else with_digits)
 
     def table_of_results(self, name: str) -> str:
         return self.spelling.table(name, *self.spelling.results(), "holds INTEGER")
 
-    def writes(self, group: str, table: str) -> list[str]:
+    def writes(self, group: str, table: str) -> tuple[list[str], Step]:
+        """Returns the statements that fill a table of results, and the step that reads the table."""
         value, condition = of_row(self.value), of_row(self.condition)
         change = f"UPDATE {table} SET result = {value}, rounded = {value}, holds = {condition}"
-        statements: list[str] = self.drawing.one_of(
+        insert = f"INSERT INTO {table} SELECT *, {value}, {value}, {condition} FROM lines"
+
+        # The column `coalesce(amount, 2.50)` of a SELECT can be the number 2.5, on which programs rely.
+        loses_zeros = value.startswith(("coalesce(", "CASE "))
+        found: tuple[list[str], Step] = self.drawing.one_of(
             group,
-            update=lambda: [filling(table), change],
-            insert=lambda: [
-                f"INSERT INTO {table} SELECT *, {value}, {value}, {condition} FROM lines"
-            ],
+            update=lambda: ([filling(table), change], self.reading(table)),
+            insert=lambda: ([insert], self.reading(table, by_value=loses_zeros)),
         )
-        return statements
+        return found
 
     def in_statement(self, name: str) -> Trial:
+        writes, reading = self.writes("statement", name)
         query = f"SELECT id, {of_row(self.amount)} FROM lines ORDER BY id"
         selected = Step(query, [(it.id, it.value) for it in self.answers])
-        steps = [*map(Step, self.writes("statement", name)), self.reading(name), selected]
-        return Trial([self.table_of_results(name)], steps)
+        return Trial([self.table_of_results(name)], [*map(Step, writes), reading, selected])
 
     def in_update(self, name: str) -> Trial:
-        return Trial(
-            [self.table_of_results(name), *self.writes("update", name)], [self.reading(name)]
-        )
+        writes, reading = self.writes("update", name)
+        return Trial([self.table_of_results(name), *writes], [reading])
 
     def in_default(self, name: str) -> Trial:
         """A default can name no column, so it gets the values of one row as constants."""
