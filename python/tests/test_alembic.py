@@ -42,7 +42,7 @@ def test_alembic_writes_the_next_migration_and_keeps_what_it_does_not_know() -> 
     assert next_migration(app, models) == ""
     with Sandbox(app) as box:
         assert box.sql("SELECT name, price, note FROM item WHERE price < 100") == [
-            ("tea", "9.990", None)
+            ("tea", "9.99", None)
         ]
         kept = "SELECT count(*) FROM sqlite_schema WHERE name IN ('words', 'learn', 'lower_names', 'ix_item_price')"
         assert box.sql(kept) == [(4,)]
@@ -165,7 +165,7 @@ class Cents(sa.TypeDecorator[Decimal]):
         (sa.Enum("new", "old"), "'old'", sa.Enum("new", "due"), "does not fit", "old"),
         (sa.Numeric, "'1.005'", sa.Numeric(9, 2), "does not fit", "1.01"),
         (sa.String, "'old'", sa.Enum("new", "due"), "does not fit", "old"),
-        (Cents, "910", sa.Numeric(9, 2), "no conversion", "910"),
+        (Cents, "910", sa.Numeric(9, 2), "no conversion", "910.00"),
     ],
 )
 def test_lossy_change_of_a_type_stops_until_a_person_has_decided(

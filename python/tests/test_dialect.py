@@ -135,6 +135,7 @@ DATA = sa.literal({"n": 10, "yes": True, "list": [1, 2], "no": "false"}, postgre
         (select(sa.cast(sa.literal(Decimal("1E-7")), sa.Text)), ["0.0000001"]),
         (select(ID).where(sa.type_coerce(sa.cast(ID * 5, sa.Text), sa.Numeric) > 15), [4]),
         (select(LONG["n"].as_numeric(30, 2)), [Decimal("12345678901234567.89")]),
+        (select(sa.case((ID > 1, ID // 2 + 1), else_=Decimal("0.5")) * 3).where(ID == 2), [6]),
         (select(0.5 * TOTAL).where(ID == 1), [4.75]),
         (select(ID).where(DUE + 3 * DAY < func.now() + 4.5 * DAY), [1]),
         (select(func.max(DUE) - func.min(DUE)), [3 * DAY]),
@@ -467,6 +468,7 @@ def test_server_default_has_the_spelling_of_its_column(program: Bills) -> None:
         (sa.Date, sa.text("CURRENT_TIMESTAMP"), NOW.date()),
         (sa.Uuid, str(UUID(int=10)), UUID(int=10)),
         (sa.Boolean, "false", False),
+        (sa.Numeric(9, 2), "0.125", Decimal("0.13")),
         (sa.DateTime(timezone=True), sa.literal(paid), NOW),
         (sa.Interval, sa.literal(DAY), DAY),
     ]
@@ -480,8 +482,7 @@ def test_server_default_has_the_spelling_of_its_column(program: Bills) -> None:
 
 
 def test_default_that_its_column_would_not_convert_is_refused(program: Bills) -> None:
-    kinds = sa.DateTime, sa.Interval, sa.Numeric(9, 2)
-    for kind, text in zip(kinds, ["2026-01-01", "1 day", "0.125"]):
+    for kind, text in (sa.DateTime, "2026-01-01"), (sa.Interval, "1 day"):
         line = table(sa.Column("it", kind, server_default=text))
         with pytest.raises(TypeError, match=r"server_default=literal\(VALUE\)"):
             sa.schema.CreateTable(line).compile(engine(program.box))

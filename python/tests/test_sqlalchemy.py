@@ -188,7 +188,7 @@ def test_stored_value_is_rounded_to_its_scale_and_a_row_is_a_result() -> None:
         session(tx).execute(sa.update(Item).where(PRICE > Decimal("119.095")).values(price=Decimal("-0.005")))
         return [tx.all(str, "SELECT price FROM item ORDER BY id"), session(tx).execute(select(Item.id, PRICE)).first()]
 
-    assert run(work)[0] == [["14.99", "-0.01", "20", "1.00"], [2, "-0.01"]]
+    assert run(work)[0] == [["14.99", "-0.01", "20.00", "1.00"], [2, "-0.01"]]
 
 
 def test_division_of_a_numeric_is_exact() -> None:

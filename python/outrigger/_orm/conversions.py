@@ -170,7 +170,7 @@ def _from_inexact(it: str, scale: int | None, new: Column) -> Conversion | None:
         found = _from_decimal(it, new)
         return found and Conversion(found.value, _both(is_valid, found.fits))
     read = f"decimal_round(decimal({it}), {scale})"
-    # Python rounds a tie to the even digit, and SQL does not.
+    # Python rounds a tie such as 2.675 by its binary value, and SQL away from zero.
     fits = _both(is_valid, rf"decimal({it}) NOT REGEXP '\.[0-9]{{{scale}}}50*$'")
     found = Conversion(read) if _scale(new) == scale else _from_decimal(read, new)
     return found and Conversion(found.value, _both(fits, found.fits))

@@ -26,6 +26,7 @@ from .kinds import (
     bare,
     choices,
     is_bind,
+    is_null,
     is_stored,
     operands,
     others,
@@ -149,7 +150,10 @@ class Decimals:
         if is_stored(it):
             return trusts_columns
         if parts := choices(it):
-            return any(self.is_amount(part, trusts_columns) for part in parts)
+            # The node would refuse to compute with a choice if it cannot tell the type of a part.
+            given = [part for part in parts if part is not None and not is_null(part)]
+            rest = [part for part in given if not self.is_amount(part, trusts_columns)]
+            return len(rest) < len(given) and all(map(is_bind, rest))
         if isinstance(it, elements.BindParameter):
             return self.has_mark(it)
         is_conversion = isinstance(it, (elements.Cast, elements.Extract))

@@ -71,8 +71,6 @@ def stored_default(kinds: Kinds, column: Any, sql: str) -> str:
     if kind is Kind.UUID and re.fullmatch(r"(?i)(-?[0-9a-f]){32}", text):
         return f"'{uuid.UUID(text).hex}'"
     spelling = _SPELLINGS.get(kind)
-    if kind is Kind.DECIMAL and (scale := kinds.stored_type(column.type).scale) is not None:
-        spelling = rf"[-+]?\d*(\.\d{{0,{scale}}}0*)?"
     if spelling and not re.fullmatch(spelling, text):
         kinds.refuse(
             f"SQLite would store the default {sql} of {column} as it is written. "
