@@ -79,7 +79,7 @@ def test_no_room_imports_from_a_higher_one() -> None:
         if height(room) > height(room_of(file))
     ]
     assert upward == []
-    assert imported_rooms(PACKAGE / "_orm/decimals.py") == {"_orm", "_values", "dbapi"}
+    assert imported_rooms(PACKAGE / "_orm/guards.py") == {"_orm", "_values", "dbapi"}
 
 
 def test_only_the_list_of_names_imports_the_room_for_own_state() -> None:
