@@ -73,7 +73,7 @@ KNOWN = [
     ),
     (
         """SELECT a.*, qty FROM (SELECT id, account FROM lines WHERE id < 3) a FULL JOIN (SELECT id, qty FROM lines) b USING (id)
-        UNION ALL SELECT 0, amount, fee FROM lines""",
+        UNION ALL SELECT 0, amount * 2, fee FROM lines""",
     ),
     ("SELECT (fee > 1) IS NOT DISTINCT FROM NOT «0¦false» FROM lines",),
     ("SELECT p.qty FROM lines p UNION SELECT amount FROM lines ORDER BY «p.qty¦1»",),
