@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use protocol::tables::edits::{Part, Plan, Step};
 use rusqlite::Connection;
 
+use super::amounts::Amounts;
 use super::choices::{Choices, find_table};
 use super::csv::Csv;
 use super::database::Database;
@@ -81,6 +82,8 @@ fn stamp(path: &Path) -> Stamp {
 pub struct Files {
     sources: Vec<Source>,
     stamps: Vec<(PathBuf, Stamp)>,
+    /// For each column of each part.
+    amounts: Vec<Vec<Option<Amounts>>>,
     /// What the user should know.
     pub notes: Vec<String>,
 }
@@ -131,6 +134,9 @@ impl Files {
                 "the files have no rows for a table of the program".to_owned(),
             ));
         }
+        let amounts =
+            files.parts().map(|(part, _)| Amounts::among(&schema, &part.table, &part.columns));
+        files.amounts = amounts.collect::<Result<_, _>>()?;
         files.note_what_is_missing(&schema)?;
         let mut said = BTreeSet::new();
         files.notes.retain(|it| said.insert(it.clone()));
@@ -298,7 +304,7 @@ impl Files {
             Step::Begin(Plan { parts: self.parts().map(|it| it.0.clone()).collect(), merge: None }),
             0,
         )?;
-        let mut slicer = Slicer::new(sink);
+        let mut slicer = Slicer { amounts: &self.amounts, ..Slicer::new(sink) };
         let sent = self.sources.iter().try_for_each(|source| match source {
             Source::Csv(csv) => csv.send(&mut slicer),
             Source::JsonLines(lines) => lines.send(&mut slicer),

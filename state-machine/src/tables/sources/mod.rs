@@ -12,6 +12,7 @@
 
 #![allow(clippy::doc_markdown, reason = "PostgreSQL and SQLAlchemy are names, and no code")]
 
+mod amounts;
 mod arrays;
 mod cells;
 mod choices;
@@ -33,6 +34,7 @@ use std::{fmt, io};
 use protocol::tables::edits::{Edit, SLICE_BYTES, Step};
 use rusqlite::types::ValueRef;
 
+use self::amounts::Amounts;
 pub use self::choices::Choices;
 pub use self::files::Files;
 pub use self::past::{ReturningRows, RowRequest};
@@ -110,19 +112,41 @@ struct Slicer<'a, 'b> {
     /// Where the present row begins.
     start: usize,
     count: u64,
+    /// For each column of each part. It is empty for rows that the cluster has had before.
+    amounts: &'a [Vec<Option<Amounts>>],
+    /// The next one of the present row.
+    column: usize,
+    /// A value of the present row that is no amount, and its column.
+    unfit: Option<(String, String)>,
 }
 
 impl<'a, 'b> Slicer<'a, 'b> {
     fn new(sink: &'a mut Sink<'b>) -> Self {
-        Self { sink, part: 0, rows: Vec::new(), start: 0, count: 0 }
+        let rows = Vec::new();
+        Self { sink, part: 0, rows, start: 0, count: 0, amounts: &[], column: 0, unfit: None }
     }
 
     fn begin_row(&mut self, place: u64) {
         self.start = self.rows.len();
+        self.column = 0;
         rows::begin_row(&mut self.rows, place);
     }
 
     fn add(&mut self, value: ValueRef<'_>) {
+        let columns = self.amounts.get(self.part as usize);
+        let amounts = columns.and_then(|columns| columns.get(self.column)?.as_ref());
+        self.column += 1;
+
+        let Some(amounts) = amounts.filter(|_| value != ValueRef::Null) else {
+            return self.add_as_it_is(value);
+        };
+        match amounts.convert(value) {
+            Ok(amount) => self.add_as_it_is(amount.as_str().into()),
+            Err(text) => self.unfit = Some((text, amounts.name.clone())),
+        }
+    }
+
+    fn add_as_it_is(&mut self, value: ValueRef<'_>) {
         // `end_row` refuses the row, so its further values need no memory.
         if self.rows.len() - self.start <= MAX_ROW_BYTES {
             rows::add_value(&mut self.rows, value);
@@ -133,6 +157,9 @@ impl<'a, 'b> Slicer<'a, 'b> {
     fn end_row(&mut self, place: impl FnOnce() -> String) -> Result<(), SourceError> {
         if self.rows.len() - self.start > MAX_ROW_BYTES {
             return Err(too_large(&place()));
+        } else if let Some((value, column)) = &self.unfit {
+            let why = "is no amount such as 12.50. Correct the value, or make it NULL";
+            return Err(bad_value(&place(), value, column, &why));
         }
         self.count += 1;
         if self.rows.len() >= SLICE_BYTES { self.flush() } else { Ok(()) }

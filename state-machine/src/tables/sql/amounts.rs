@@ -27,7 +27,7 @@ use sqlite3_parser::Bump;
 use self::catalog::Column;
 pub(crate) use self::catalog::{Catalog, makes_amounts, names_in, unquoted};
 pub(crate) use self::definitions::{Definition, with_exact_types};
-pub(crate) use self::layout::{Head, ObjectKind};
+pub(crate) use self::layout::{Head, ObjectKind, amounts_in};
 use self::reader::{Reading, Role};
 use self::rules::{Fault, Manner, shown};
 use self::source::{Source, parse, with_stack};

@@ -16,7 +16,8 @@ use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Error, ErrorCode, Result, params_from_iter};
 use xxhash_rust::xxh3::xxh3_64;
 
-pub(super) use self::decimal::{as_amount, compare as compare_amounts, is_number};
+pub(crate) use self::decimal::as_amount;
+pub(super) use self::decimal::{compare as compare_amounts, is_number};
 use super::guard::{Guard, Mode};
 use super::old_levels::Semantics;
 use super::values::MAX_VALUE_BYTES;

@@ -111,6 +111,14 @@ pub(super) struct Layout {
     pub(super) is_strict: bool,
 }
 
+/// Returns the name and the scale of each column of a table that takes only amounts.
+pub(crate) fn amounts_in(definition: &str) -> Vec<(String, Option<u32>)> {
+    let all = Layout::of(definition).map_or_default(|layout| layout.columns);
+    let columns = all.into_iter().map(|laid_out| laid_out.column);
+    let amounts = columns.filter(|column| column.of.is_amount() && !column.of.has_words);
+    amounts.map(|column| (column.name, column.scale)).collect()
+}
+
 fn span_of(tokens: &[Token<'_>]) -> Option<Range<usize>> {
     Some(tokens.first()?.at..tokens.last()?.end())
 }

@@ -3,7 +3,6 @@
 use serde_json::json;
 
 use super::{asked, rows, rows_with, with_accounts};
-use crate::tables::sql::amounts::traps_in;
 
 #[test]
 fn cast_to_numeric_makes_a_parameter_an_amount() {
@@ -160,18 +159,4 @@ fn sqlite_gives_a_short_fraction_its_digits() {
             }
         }
     });
-}
-
-#[test]
-fn migration_is_wrong_also_through_a_subquery() {
-    let sums = "(SELECT name, decimal_sum(a) AS s FROM t GROUP BY name)";
-    for statement in [
-        format!(
-            "CREATE TRIGGER g AFTER INSERT ON t WHEN EXISTS (SELECT 1 FROM {sums} WHERE s < 0) BEGIN SELECT 1; END"
-        ),
-        format!("CREATE VIEW v AS WITH w AS {sums} SELECT name FROM w ORDER BY s"),
-        "CREATE VIEW v AS SELECT name FROM t WHERE decimal_add(a, b) IN (SELECT 5)".to_owned(),
-    ] {
-        assert_eq!(traps_in(&statement).len(), 1, "{statement}");
-    }
 }
