@@ -19,7 +19,7 @@
 //! | 12 | for tables: workflows, the edits for workflows and timers, and effects whose id follows from their cause |
 //! | 13 | for tables: editions, steps of 256 KiB, pauses, rollbacks, keys of effects, and corrected rules for workflows, values and SQL |
 //! | 14 | for tables: the functions of SQL that make ordinary arithmetic on amounts exact. The entries for the fence and for commits, and format 10 of the session table |
-//! | 15 | for tables: a refusal that the author has not raised makes failed work, a late success wins a race, timers take turns with commands, and a corrected clock repeats nothing. For all programs: the entry that refuses a version |
+//! | 15 | for tables: a refusal that the author has not raised makes failed work, a late success wins a race, timers take turns with commands, a corrected clock repeats nothing, migrations are rewritten for amounts, and `least` and `greatest` exist. For all programs: the entry that refuses a version |
 
 use serde::{Deserialize, Serialize};
 

@@ -125,7 +125,9 @@ def test_tables_of_the_manual_are_true() -> None:
 def test_connection_of_a_test_creates_an_exact_schema() -> None:
     with Sandbox(App("amounts", {"1": TABLES})) as box:
         connection = box.connect()
-        connection.execute("CREATE TABLE fees (calls INTEGER, fee NUMERIC(8, 2) AS (calls * 0.00035))")
+        connection.execute(
+            "CREATE TABLE fees (calls INTEGER, fee NUMERIC(8, 2) AS (calls * 0.00035))"
+        )
         connection.execute("CREATE VIEW due AS SELECT sum(fee + amount) FROM fees, lines")
         with pytest.raises(dbapi.Error, match=r"sqrt\(fee\) computes with floats"):
             connection.execute("CREATE VIEW root AS SELECT sqrt(fee) FROM fees")

@@ -180,12 +180,12 @@ class Placing:
     def sorted_answers(self) -> list[Answer]:
         return sorted(self.answers, key=lambda it: (it.value is None, it.value or 0, it.id))
 
-    def reading(self, table: str, by_value: bool = False) -> Step:
+    def reading(self, table: str) -> Step:
         """The order shows whether the column is an amount."""
         query = f"SELECT id, result, rounded, holds FROM {table} ORDER BY result NULLS LAST, id"
         answers = self.sorted_answers()
         with_digits = [(it.id, digits(it.value), digits(it.rounded), it.holds) for it in answers]
-        return Step(query, answers if by_value else with_digits)
+        return Step(query, with_digits)
 
     def table_of_results(self, name: str) -> str:
         return self.spelling.table(name, *self.spelling.results(), "holds INTEGER")
@@ -196,12 +196,10 @@ class Placing:
         change = f"UPDATE {table} SET result = {value}, rounded = {value}, holds = {condition}"
         insert = f"INSERT INTO {table} SELECT *, {value}, {value}, {condition} FROM lines"
 
-        # The column `coalesce(amount, 2.50)` of a SELECT can be the number 2.5, on which programs rely.
-        loses_zeros = value.startswith(("coalesce(", "CASE "))
         found: tuple[list[str], Step] = self.drawing.one_of(
             group,
             update=lambda: ([filling(table), change], self.reading(table)),
-            insert=lambda: ([insert], self.reading(table, by_value=loses_zeros)),
+            insert=lambda: ([insert], self.reading(table)),
         )
         return found
 

@@ -6,7 +6,7 @@
 //! | `database`, `dump` | a file of SQLite; a dump, which first becomes such a file |
 //! | `postgres`, `arrays` | the output of `pg_dump`; arrays of PostgreSQL as JSON |
 //! | `csv`, `cells`, `json_lines`, `text` | CSV as spreadsheets save it; its numbers and dates; JSON lines; the encoding of all |
-//! | `targets`, `times` | what a column of the program takes; the spellings of times |
+//! | `targets`, `times`, `amounts` | what a column of the program takes; the spellings of times; the digits of amounts |
 //! | `triggers` | the searches that would be wrong, because an import fires no trigger |
 //! | `past` | the rows that `outrigger bring-back` takes from a past moment |
 

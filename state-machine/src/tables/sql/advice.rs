@@ -40,7 +40,7 @@ const FOR_ERRORS: [(&str, &str); 29] = [
     ("gen_random_uuid|uuid_generate_v4|uuid (", NEW_UUID),
     (
         "to_char (",
-        "strftime('%Y-%m-%d %H:%M:%S', at) for 'YYYY-MM-DD HH24:MI:SS', and format a number in your program",
+        "strftime('%Y-%m-%d %H:%M:%S', at) for 'YYYY-MM-DD HH24:MI:SS', and printf('%.2f', x) for a number, which gives 0.00 for NULL",
     ),
     ("ROLLUP|CUBE (", "a UNION ALL with one GROUP BY for each level, and none for the total"),
     (
@@ -81,7 +81,7 @@ const FOR_ERRORS: [(&str, &str); 29] = [
     ),
     (
         ": :",
-        "a cast such as CAST(x AS TEXT), or date(x) for a date. CAST(x AS INTEGER) cuts the fraction of a float off, \
+        "a cast such as CAST(x AS NUMERIC) or CAST(x AS TEXT), or date(x) for a date. CAST(x AS INTEGER) cuts the fraction of a float off, \
          and gives 0 for a text that is no number",
     ),
     (
@@ -206,8 +206,8 @@ fn in_expression(tokens: &[Token<'_>]) -> Option<&'static str> {
     let is_cast = |it: &Token<'_>| it.kind == Kind::Word && it.text.starts_with('$');
     if matches!(tokens, [a, b, ..] if is_cast(a) && b.is(&[":"])) {
         Some(
-            "a cast of a parameter, such as $1::int, does nothing. Convert the value in your program, because even CAST($1 AS INTEGER) \
-             cuts the fraction of a float off, and gives 0 for a text that is no number",
+            "a cast of a parameter, such as $1::int, does nothing. Write CAST($1 AS NUMERIC) for an amount, and convert other values in \
+             your program, because CAST($1 AS INTEGER) cuts the fraction of a float off, and gives 0 for a text that is no number",
         )
     } else if begins_with(tokens, "CAST (") && fits_target(&tokens[2..]) {
         Some(

@@ -159,6 +159,11 @@ pub(crate) fn is_of_rows(statement: &str) -> bool {
     words.next().is_some_and(|word| word.is(&OF_ROWS))
 }
 
+/// Whether SQLite has given this error because it has looked for an index in the author's spelling. It may find the rewritten one.
+pub(crate) fn may_need_exact_index(error: &str) -> bool {
+    error.contains("ON CONFLICT clause does not match") || error == "no query solution"
+}
+
 /// The machine has refused the thread of [`with_stack`].
 fn no_thread(_: std::io::Error) -> rusqlite::Error {
     rusqlite::Error::SqliteFailure(rusqlite::ffi::Error::new(libsqlite3_sys::SQLITE_NOMEM), None)
@@ -225,7 +230,9 @@ impl Known {
         if !sql.accepts(mode, &numbered, given.len())? {
             return Ok(None);
         }
-        let form = with_stack(|| Rewritten::of(&numbered, catalog, &given, &Role::Statement));
+        let form = with_stack(catalog.is_shallow(statement), || {
+            Rewritten::of(&numbered, catalog, &given, &Role::Statement)
+        });
         let form = form.map_err(no_thread).map_err(Failure::Machine)?;
         // The cache counts only the bytes of the text.
         let form = Arc::new(Rewritten {
@@ -259,7 +266,7 @@ impl Sql {
         self.guard().touched.clear();
         match prepared {
             Ok(count) => Ok(count == values),
-            Err(Failure::Rejected { .. }) => Ok(false),
+            Err(Failure::Rejected { detail, .. }) => Ok(may_need_exact_index(&detail)),
             Err(failure @ (Failure::TimeIsOver | Failure::Machine(_))) => Err(failure),
         }
     }

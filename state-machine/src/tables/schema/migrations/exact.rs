@@ -13,8 +13,8 @@ use rusqlite::OptionalExtension;
 use super::authored::{Authored, Object};
 use super::{foreign, unusable};
 use crate::tables::sql::amounts::{
-    Catalog, Definition, Head, ObjectKind, Refusal, is_of_rows, makes_amounts, names_in,
-    with_exact_types,
+    Catalog, Definition, Head, ObjectKind, Refusal, is_of_rows, makes_amounts,
+    may_need_exact_index, names_in, with_exact_types,
 };
 use crate::tables::sql::tokens::{begins, statements, whole_tokens};
 use crate::tables::sql::{Failure, Mode, Sql, quoted, rejected};
@@ -121,8 +121,10 @@ impl<'a> Rewriter<'a> {
     fn accepts(&self, statement: &str) -> rusqlite::Result<bool> {
         self.sql.guard().is_of_rows = is_of_rows(statement);
         match self.sql.guarded(Mode::Migration, |db| db.prepare(statement).map(drop)) {
-            // It gets a second try, in which the name is a text.
-            Err(Failure::Rejected { detail, .. }) => Ok(foreign::quoted_text(&detail).is_some()),
+            // With an unknown name in double quotes, it gets a second try, in which that name is a text.
+            Err(Failure::Rejected { detail, .. }) => {
+                Ok(foreign::quoted_text(&detail).is_some() || may_need_exact_index(&detail))
+            }
             Ok(()) | Err(Failure::TimeIsOver) => Ok(true),
             Err(Failure::Machine(error)) => Err(error),
         }

@@ -126,7 +126,7 @@ fn each_place_of_a_schema_computes_as_a_statement_does() {
         ),
         (
             "SAVEPOINT s; CREATE VIEW v AS SELECT 1; ROLLBACK TO s; CREATE VIEW v AS SELECT amount * 3 FROM lines WHERE id = 1;
-             SAVEPOINT t; SELECT * FROM v; ROLLBACK TO t",
+             SAVEPOINT t; SELECT * FROM v; ROLLBACK TO t; RELEASE s",
             "SELECT * FROM v",
             "30.30",
         ),
@@ -219,7 +219,7 @@ fn view_and_trigger_follow_a_column_that_becomes_an_amount() {
 
 #[test]
 fn text_of_the_author_follows_each_alter_table() {
-    let first = "CREATE TABLE t (a NUMERIC /* net */, b NUMERIC CHECK (a + b > 0), c); CREATE INDEX i ON t (a * b);
+    let first = "CREATE TABLE t (a NUMERIC /* net */ UNIQUE, b NUMERIC CHECK (a + b > 0), c); CREATE INDEX i ON t (a * b);
                  CREATE TABLE child (x NUMERIC DEFAULT 1.0 REFERENCES t (a));
                  CREATE VIEW v AS SELECT a, a * b AS product FROM t;
                  CREATE TRIGGER g AFTER INSERT ON child BEGIN UPDATE t SET a = a + new.x; END";
@@ -231,7 +231,7 @@ fn text_of_the_author_follows_each_alter_table() {
     for (name, expected) in [
         (
             "u",
-            "CREATE TABLE \"u\" (net DECIMAL_TEXT COLLATE decimal /* net */, b DECIMAL_TEXT COLLATE decimal CHECK (net + b > 0), \
+            "CREATE TABLE \"u\" (net DECIMAL_TEXT COLLATE decimal /* net */ UNIQUE, b DECIMAL_TEXT COLLATE decimal CHECK (net + b > 0), \
              d DECIMAL_TEXT COLLATE decimal AS (net / b))",
         ),
         ("i", "CREATE INDEX i ON \"u\" (net * b)"),
@@ -342,7 +342,7 @@ fn old_schema_keeps_its_answers_until_the_printed_migration_has_run() {
 }
 
 #[test]
-fn dump_of_50_000_statements_is_a_migration() {
+fn slow_dump_of_50_000_statements_is_a_migration() {
     let mut dump =
         "BEGIN; CREATE TABLE t (id INTEGER PRIMARY KEY, price NUMERIC(10, 2), note TEXT);\n"
             .to_owned();

@@ -141,18 +141,21 @@ fn rebuild(sql: &Sql, table: &Object, create: &str) -> Result<String> {
                          (SELECT wr FROM pragma_table_list(?1)) OR sum(pk > 0) = 1 AND sum(pk AND upper(type) = 'INTEGER'), '', ', _rowid_')
                      FROM pragma_table_info(?1)"#;
     let columns: String = sql.own(columns)?.query_one([&table.name], |row| row.get(0))?;
-    let old_name = format!("{}_with_floats", table.name);
+    let old_name = format!("{}_meanwhile", table.name);
     let [name, old] = [&table.name, &old_name].map(|name| quoted(name));
 
-    let counter = has_word(&table.stored, "autoincrement").then(|| {
+    let [save_counter, restore_counter] = if has_word(&table.stored, "autoincrement") {
         let [name, old] = [&table.name, &old_name].map(|name| name.replace('\'', "''"));
-        format!("INSERT INTO sqlite_sequence SELECT '{name}', seq FROM sqlite_sequence WHERE name = '{old}';\n")
-    });
-    // Without the pragma, the views, triggers and foreign keys would follow the old table to its new name.
+        [(&old, &name), (&name, &old)].map(|(to, from)| {
+            format!("UPDATE sqlite_sequence SET name = '{to}' WHERE name = '{from}';\n")
+        })
+    } else {
+        [String::new(), String::new()]
+    };
+    // No table is renamed, because a check can name its table. The rows wait in columns without a type, which convert nothing.
     Ok(format!(
-        "PRAGMA legacy_alter_table = ON;\nALTER TABLE {name} RENAME TO {old};\nPRAGMA legacy_alter_table = OFF;\n\
-         {create}{}INSERT OR ABORT INTO {name} ({columns}) SELECT {columns} FROM {old};\nDROP TABLE {old};\n",
-        counter.unwrap_or_default()
+        "CREATE TABLE {old} ({columns});\nINSERT INTO {old} SELECT {columns} FROM {name};\n{save_counter}DROP TABLE {name};\n\
+         {create}{restore_counter}INSERT OR ABORT INTO {name} ({columns}) SELECT * FROM {old};\nDROP TABLE {old};\n"
     ))
 }
 

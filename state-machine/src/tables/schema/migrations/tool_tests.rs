@@ -238,7 +238,7 @@ fn down_section_runs_only_where_an_earlier_release_has_run_it() {
 fn habit_that_sqlite_takes_in_silence_is_refused_and_is_a_warning_once_it_has_run() {
     for (sql, advice) in [
         ("CREATE TABLE u (id SERIAL PRIMARY KEY)", "INTEGER PRIMARY KEY"),
-        ("CREATE TABLE u (a, \"price\" NUMERIC(10, 2))", "column price keeps numbers as floats"),
+        ("CREATE TABLE u (a, \"price\" MONEY)", "column price keeps numbers as floats"),
         ("ALTER TABLE t ADD COLUMN key_id uuid", "Write TEXT"),
         ("CREATE TABLE u (tags TEXT[])", "JSON"),
         ("CREATE TABLE u (at DEFAULT now)", "CURRENT_TIMESTAMP"),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::layout::{Layout, TYPE_IN_COMMENT};
+use super::source::{SHALLOW, most_height};
 use super::value::{
     Affinity, Collation, ColumnId, Kind, Order, Origin, Shape, Type, order_of_texts,
 };
@@ -195,6 +196,15 @@ impl Catalog {
 
     pub(super) fn has(&self, name: &str) -> bool {
         self.unread.contains_key(&name.to_ascii_lowercase()) || self.table(name).is_some()
+    }
+
+    /// Whether a statement needs little stack. A view that it names can have any depth.
+    pub(super) fn is_shallow(&self, statement: &str) -> bool {
+        let names_view = |word: tokens::Token<'_>| {
+            word.kind != tokens::Kind::Sign
+                && matches!(self.table(&unquoted(word.text)), Some(Table::View(_)))
+        };
+        most_height(statement) <= SHALLOW && !whole_tokens(statement).any(names_view)
     }
 
     pub(super) fn has_rewritten_key(&self, table: &str) -> bool {

@@ -158,7 +158,7 @@ impl Catalog {
     ///
     /// After a statement that has columns, the catalog has their table as the text describes it.
     pub(crate) fn rewrite(&mut self, statement: &str) -> rusqlite::Result<Definition> {
-        let rewritten = with_stack(|| {
+        let rewritten = with_stack(self.is_shallow(statement), || {
             if is_of_rows(statement) {
                 let Rewritten { text, refusal, replaces_floats, .. } =
                     Rewritten::of(statement, self, &[], &Role::Statement);

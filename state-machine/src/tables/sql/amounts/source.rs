@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::panic::{self, AssertUnwindSafe};
 use std::thread;
 
 use sqlite3_parser::ast::{Cmd, OneSelect, ResultColumn, Stmt};
@@ -15,6 +16,8 @@ use crate::tables::sql::tokens::{Token, code};
 pub(super) const MAX_DEPTH: usize = 3_000;
 /// Enough for [`MAX_DEPTH`] in a build without optimisation. Only the used part takes memory.
 const STACK_BYTES: usize = 128 << 20;
+/// The stack of any thread is enough for a tree of this height.
+pub(super) const SHALLOW: usize = 40;
 const AFTER_COLUMNS: [&str; 13] = [
     "FROM",
     "WHERE",
@@ -39,8 +42,41 @@ pub(super) struct Source<'a> {
     names: OnceCell<BTreeMap<String, Vec<String>>>,
 }
 
-/// Runs work on a tree in a thread with a large stack. Returns `None` if the parser has panicked.
-pub(super) fn with_stack<T: Send>(work: impl FnOnce() -> T + Send) -> std::io::Result<Option<T>> {
+/// Returns a number that the height of a statement's tree does not exceed.
+pub(super) fn most_height(statement: &str) -> usize {
+    /// A list in brackets. Each token of an item can put all that the item has so far one level deeper.
+    #[derive(Default)]
+    struct List {
+        highest_item: usize,
+        item: usize,
+    }
+    let mut open = Vec::new();
+    let mut list = List::default();
+
+    for token in code(statement) {
+        match token.text {
+            "(" => open.push(std::mem::take(&mut list)),
+            ")" => {
+                let inner = std::mem::replace(&mut list, open.pop().unwrap_or_default());
+                list.item += 1 + inner.highest_item.max(inner.item);
+            }
+            "," => list = List { highest_item: list.highest_item.max(list.item), item: 0 },
+            _ => list.item += 1,
+        }
+    }
+    if open.is_empty() { list.highest_item.max(list.item) } else { usize::MAX }
+}
+
+/// Runs work on a tree with enough stack. Returns `None` if the parser has panicked.
+///
+/// A thread takes ten times as long as a small statement, so a shallow tree gets none.
+pub(super) fn with_stack<T: Send>(
+    is_shallow: bool,
+    work: impl FnOnce() -> T + Send,
+) -> std::io::Result<Option<T>> {
+    if is_shallow {
+        return Ok(panic::catch_unwind(AssertUnwindSafe(work)).ok());
+    }
     thread::scope(|scope| {
         let builder = thread::Builder::new().name("amounts".to_owned()).stack_size(STACK_BYTES);
         Ok(builder.spawn_scoped(scope, work)?.join().ok())

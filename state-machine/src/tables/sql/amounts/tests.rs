@@ -495,6 +495,29 @@ fn statement_at_the_limits_of_sqlite_is_right_or_refused() {
 }
 
 #[test]
+fn shallow_statement_needs_little_stack() {
+    let deepest = |before: &str, after: &str| {
+        let all = (1..).map(|depth| {
+            format!("SELECT {}decimal(1){}", before.repeat(depth), after.repeat(depth))
+        });
+        all.take_while(|statement| Catalog::default().is_shallow(statement)).last().unwrap()
+    };
+    for statement in [
+        deepest("(", ")"),
+        deepest("- ", ""),
+        deepest("(SELECT ", ")"),
+        deepest("* FROM (SELECT ", ")"),
+        deepest("max(1, ", ")"),
+        deepest("1 IN (SELECT ", ")"),
+    ] {
+        let read =
+            move || Rewritten::of(&statement, &Catalog::default(), &[], &Role::Statement).refusal;
+        let thread = std::thread::Builder::new().stack_size(512 << 10).spawn(read).unwrap();
+        assert!(thread.join().unwrap().is_none());
+    }
+}
+
+#[test]
 fn common_table_can_use_itself_and_a_later_one() {
     with_accounts(|sql| {
         for (statement, expected) in [
@@ -586,6 +609,6 @@ proptest! {
             let tree = parse(&arena, source.text())?;
             reader::read(&tree, &source, &Catalog::default(), &[], &Role::Statement, Manner::Exact).map(drop)
         };
-        prop_assert!(with_stack(read).unwrap().is_some());
+        prop_assert!(with_stack(false, read).unwrap().is_some());
     }
 }

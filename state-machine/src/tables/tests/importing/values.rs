@@ -67,7 +67,7 @@ fn own_csv_and_json_lines_come_back_equal() {
         {"note":"","price":null,"body":null,"n":null}
         {"n":null,"note":" ","price":null,"body":null}"#;
     let rows = json!([
-        ["'-5 off", "-1E-7", {"base64": "AP8="}, {"int": "9007199254740993"}],
+        ["'-5 off", "-0.0000001", {"base64": "AP8="}, {"int": "9007199254740993"}],
         [null, null, null, null], ["", null, null, null], [" ", null, null, null]
     ]);
     for (name, content) in [("t.csv", csv), ("t.jsonl", lines), ("t", lines)] {
@@ -95,7 +95,7 @@ fn apostrophe_before_a_formula_needs_a_decision_unless_it_guards_a_number() {
     for (csv, flags, expected) in [
         ("note\n'-5 off\n", &["--apostrophes=keep"][..], json!(["'-5 off", null])),
         ("note\n'-5 off\n", &["--apostrophes=remove"], json!(["-5 off", null])),
-        ("note,price\n'tis,'-1E-7\n", &[], json!(["'tis", "-1E-7"])),
+        ("note,price\n'tis,'-1E-7\n", &[], json!(["'tis", "-0.0000001"])),
     ] {
         assert_eq!(pair.import_csv("t", csv, flags), "");
         assert_eq!(pair.rows("SELECT * FROM t"), json!([expected]).to_string());
@@ -169,4 +169,31 @@ fn value_of_csv_or_json_lines_keeps_its_digits_and_its_type_or_is_refused() {
         assert_eq!(pair.rows("SELECT * FROM t"), r#"[[0.1,7,"1.10","true"]]"#);
         pair.write("DELETE FROM t");
     }
+}
+
+#[test]
+fn amount_of_any_file_gets_the_scale_of_its_column_and_must_be_a_number() {
+    let mut pair = Pair::with(
+        "CREATE TABLE fees (id INTEGER PRIMARY KEY, net NUMERIC(8, 2), rate NUMERIC DEFAULT 0.190,
+                            tax NUMERIC(8, 2) AS (net * rate) STORED CHECK (tax <= net / 2)) STRICT;
+         CREATE INDEX by_gross ON fees (net + tax) WHERE net * 2 > 0.1",
+    );
+    for (name, content, expected) in [
+        ("fees.csv", "id,net\n1,1.005\n", r#"[["1.01","0.190","0.19"]]"#),
+        ("fees.jsonl", r#"{"id": 1, "net": 5, "rate": "1e-1"}"#, r#"[["5.00","0.1","0.50"]]"#),
+        (
+            "fees.sql",
+            "CREATE TABLE fees (id, net REAL, rate REAL); INSERT INTO fees VALUES (1, 19.99, 0.1 + 0.2);",
+            r#"[["19.99","0.3","6.00"]]"#,
+        ),
+    ] {
+        assert_eq!(pair.import(&[pair.file(name, content)], &[]), "", "{name}");
+        assert_eq!(pair.rows("SELECT net, rate, tax FROM fees WHERE net + tax > 0"), expected);
+        pair.write("DELETE FROM fees");
+    }
+
+    let word = pair.import(&[pair.file("fees.jsonl", r#"{"id": 1, "net": "1,000.50"}"#)], &[]);
+    assert!(word.contains(r#"line 1: "1,000.50" in the column net is no amount"#), "{word}");
+    let check = pair.import(&[pair.file("fees.csv", "id,net,rate\n1,1,0.6\n")], &[]);
+    assert!(check.contains("tax <= net / 2"), "{check}");
 }

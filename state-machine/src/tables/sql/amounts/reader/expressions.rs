@@ -339,6 +339,12 @@ impl Reader<'_> {
             UnaryOperator::BitwiseNot => truth(format!("~ {}", value.sql)),
             UnaryOperator::Not => truth(format!("NOT {}", value.sql)),
             UnaryOperator::Negative => self.rules.negate(&value),
+            // It stays a literal, as a default of `ADD COLUMN` must.
+            UnaryOperator::Positive
+                if value.of.shape == Shape::Literal && value.of.kind.is_number() =>
+            {
+                value
+            }
             UnaryOperator::Positive => {
                 value.sql = format!("+ {}", value.sql);
                 value.of.affinity = Affinity::None;

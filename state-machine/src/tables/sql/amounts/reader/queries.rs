@@ -10,7 +10,7 @@ use super::expressions::{as_column, without_brackets};
 use super::names::{Alias, Rows, Scope, accuracy_of, value_of};
 use crate::tables::sql::amounts::catalog::{Accuracy, Column, unquoted};
 use crate::tables::sql::amounts::value::{
-    Affinity, Collation, ColumnId, Kind, Order, Origin, Shape, Type, Value,
+    Affinity, Collation, ColumnId, Exact, Kind, Order, Origin, Shape, Type, Value,
 };
 use crate::tables::sql::quoted;
 
@@ -23,8 +23,10 @@ pub(super) enum Place {
     Table,
     /// A comparison, as after `IN`.
     List,
-    /// An expression, or a column that stores them.
+    /// An expression.
     Value,
+    /// The columns of an `INSERT` or an `UPDATE`.
+    Stored,
 }
 
 #[derive(Default)]
@@ -215,8 +217,13 @@ impl Reader<'_> {
             parts.push(part);
         }
 
-        let is_compared = !matches!(place, Place::Result | Place::Value)
-            || parts.iter().any(|part| part.compares);
+        // As a float, the 2.50 of `coalesce(amount, 2.50)` would be stored without its zero.
+        let has_fraction =
+            |output: &Output| output.value.of.is_amount() && output.value.exact != Exact::Same;
+        let is_compared = matches!(place, Place::Table | Place::List)
+            || parts.iter().any(|part| part.compares)
+            || place == Place::Stored
+                && parts.iter().flat_map(|part| &part.rows).flatten().any(has_fraction);
         let width = parts[0].rows.first().map_or(0, Vec::len);
         let columns =
             (0..width).map(|at| self.settle(&mut parts, (address(select), at), is_compared));
@@ -424,7 +431,7 @@ impl Reader<'_> {
                 let is_common = all[place + 1..]
                     .iter()
                     .any(|later| later.is_right_join && later.has_joined(&column.name));
-                let owner = rows.name.as_ref().filter(|_| !is_common);
+                let owner = rows.name.as_ref().filter(|_| !is_common || table.is_some());
                 let sql = owner.map_or_default(|name| quoted(name) + ".") + &quoted(&column.name);
 
                 let mut value = value_of(sql, column);

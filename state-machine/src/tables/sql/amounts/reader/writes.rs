@@ -258,7 +258,7 @@ impl Reader<'_> {
 
     /// The query sorts and groups its values before they are converted, so another query goes around it.
     fn stored_query(&mut self, select: &Select<'_>, target: &Target, columns: &[Column]) -> String {
-        let query = self.query(select, Place::Value);
+        let query = self.query(select, Place::Stored);
         let names: Vec<_> = (1..=columns.len()).map(|number| format!("column{number}")).collect();
 
         let given =

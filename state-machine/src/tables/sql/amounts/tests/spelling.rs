@@ -18,7 +18,8 @@ const STATEMENTS: &str = r#"
     SELECT 0x1F, 1_000, 1e3, .5, 5., x'0a', X'', 'it''s', '', NULL, TRUE, false, CURRENT_TIME, current_date, CURRENT_TIMESTAMP
     SELECT a & 1 | 2 << 3 >> 4, a % 2 * 3 / 4, a || b || 'c', b -> '$.a' ->> 'b', a == 1, a != 2, a < 1 = b > 2 FROM t
     SELECT a IS NULL, a IS NOT NULL, a ISNULL, a NOTNULL, a NOT NULL, a IS TRUE, a IS NOT FALSE, a IS b, a IS NOT b FROM t
-    SELECT a IS DISTINCT FROM b, a IS NOT DISTINCT FROM b, a IS NOT DISTINCT FROM NULL, NOT a = b, NOT a IS DISTINCT FROM b, a IS NOT DISTINCT FROM NOT b FROM t
+    SELECT a IS DISTINCT FROM b, a IS NOT DISTINCT FROM b, a IS NOT DISTINCT FROM NULL, NOT a = b, NOT a IS DISTINCT FROM b FROM t
+    SELECT a IS NOT DISTINCT FROM NOT b FROM t
     SELECT b LIKE 'a', b NOT LIKE 'a' ESCAPE '!', b GLOB '*', b NOT GLOB '*', like('a', b), replace(b, 'a', 'b') FROM t
     SELECT a BETWEEN 1 AND 2 AND b, a NOT BETWEEN b AND 2 OR b, a IN (), a NOT IN (1, 2), a IN one, a NOT IN main.one, a IN ((SELECT x FROM one)) FROM t
     SELECT CASE a WHEN 1 THEN 2 WHEN 3 THEN 4 END, CASE WHEN a THEN 1 ELSE 2 END, iif(a, 1, 2), EXISTS (SELECT 1), NOT EXISTS (SELECT * FROM u) FROM t
