@@ -11,7 +11,6 @@ from __future__ import annotations
 import argparse
 import functools
 import pkgutil
-import re
 import sys
 
 import sqlalchemy as sa
@@ -114,15 +113,6 @@ def _written(sandbox: Sandbox) -> dict[str, str]:
     return {stored: written for stored, written in sandbox.sql(_WRITTEN)} if sandbox.sql(_HAS_WRITTEN) else {}
 
 
-def _table(written: str, stored: str) -> Table:
-    """The node has made an amount of a `NUMERIC(10, 2)`, so that column has no floats to convert."""
-    table, columns = Table.read(written), Table.read(stored).columns
-    for key, column in table.columns.items():
-        if kind_of(column) == "inexact decimal" != kind_of(columns[key]):
-            column.type = re.sub(r"^\w+", "DECIMAL_TEXT", column.type) + " COLLATE decimal"
-    return table
-
-
 class _Schema:
     """What the app's migrations have created. Its keys are names in lower case."""
 
@@ -142,7 +132,7 @@ class _Schema:
             elif kind == "index":
                 self.indexes[name.lower()] = Index.read(sql)
             elif kind == "table" and name != "alembic_version":
-                self.tables[name.lower()] = _table(sql, stored)
+                self.tables[name.lower()] = Table.read(sql)
             else:
                 self.without_models.add(name.lower())
                 self._views += [name] * (kind == "view")

@@ -637,3 +637,57 @@ def test_generator_reads_what_the_author_has_written() -> None:
     second = next_migration(app_with(first), models)
     assert check in second and trigger in second and "outrigger_" not in second
     assert rows_after("SELECT price FROM t", first, second) == [("0.10",)]
+
+
+def priced(kind: Any, *more: Any, nullable: bool = True) -> sa.MetaData:
+    price = sa.Column("price", kind, nullable=nullable)
+    return models_with(key(), price, *more, sqlite_autoincrement=False)
+
+
+@pytest.mark.parametrize("options", ["", "STRICT"])
+@pytest.mark.parametrize(
+    ("written", "kind"),
+    [
+        ("NUMERIC(12, 2)", sa.Numeric(12, 2)),
+        ("decimal(12,2) COLLATE decimal", sa.Numeric(12, 2)),
+        ("NUMERIC(12)", sa.Numeric(12)),
+        ("NUMERIC", sa.Numeric()),
+    ],
+)
+def test_numeric_that_was_written_by_hand_is_that_of_the_model(
+    written: str, kind: Any, options: str
+) -> None:
+    first = f"CREATE TABLE t (id INTEGER PRIMARY KEY, price {written}) {options};"
+    first += "INSERT INTO t VALUES (1, '9.125')"
+    assert _generate(app_with(first), priced(kind)) == ("", [])
+
+    later = "INSERT INTO t (id, price) VALUES (2, '10.125')"
+    expected = rows_after("SELECT price FROM t ORDER BY 1", first, later)
+    for models in (priced(kind, nullable=False), priced(kind, sa.Column("vat", kind))):
+        second = next_migration(app_with(first), models)
+        assert _generate(app_with(first, second), models) == ("", [])
+        assert rows_after("SELECT price FROM t ORDER BY 1", first, second, later) == expected
+        if kind.precision:
+            with pytest.raises(RuntimeError, match="CHECK"):
+                rows_after("SELECT 1", first, second, "UPDATE t SET price = 1e12")
+
+
+@pytest.mark.parametrize("options", ["", "STRICT"])
+@pytest.mark.parametrize("kind", [sa.Numeric(14, 2), sa.Numeric()])
+def test_wider_numeric_loses_the_limit_of_the_type_that_was_written_by_hand(
+    kind: Any, options: str
+) -> None:
+    first = f"CREATE TABLE t (id INTEGER PRIMARY KEY, price NUMERIC(4, 2)) {options}"
+    second = next_migration(app_with(first), priced(kind))
+    third = "INSERT INTO t VALUES (1, '100.25')"
+    assert rows_after("SELECT price FROM t", first, second, third) == [("100.25",)]
+
+
+@pytest.mark.parametrize("kind", [sa.Text(), sa.Text(collation="decimal")])
+def test_amount_of_a_strict_table_stays_as_it_is_beside_a_model_with_a_text(kind: Any) -> None:
+    first = "CREATE TABLE t (id INTEGER PRIMARY KEY, price NUMERIC(4, 2)) STRICT"
+    assert next_migration(app_with(first), priced(kind)) == ""
+
+    second = next_migration(app_with(first), priced(kind, nullable=False))
+    third = "INSERT INTO t VALUES (1, '1.255')"
+    assert rows_after("SELECT price FROM t", first, second, third) == [("1.26",)]

@@ -54,6 +54,8 @@ def change_of(
     adds_limits: bool,
 ) -> Change:
     """`keys` has the primary key of each model. `has_other_type` asks Alembic about an old column."""
+    amounts = {key for key, it in model.table.columns.items() if kind_of(it) == "decimal"}
+    old = old.with_amounts(amounts)
     new = Table(old.name, old.spelling, {}, [], old.options | model.table.options)
     change = Change(old, new, needs_rebuild=new.options != old.options)
     _merge_columns(change, model.table, has_other_type)
@@ -141,7 +143,10 @@ def _merge_clauses(change: Change, model: Table, keys: Mapping[str, tuple[str, .
         new.clauses.append(wanted)
     for it in left:
         lost = it.mentions & {*change.dropped}
-        if _follows_model(it, model):
+        if old.is_part_of_type(it):
+            has_heir = any(by.is_limit and by.owner == it.owner for by in added)
+            new.clauses += [it] * (not lost and not has_heir and it.owner not in change.retyped)
+        elif _follows_model(it, model):
             change.needs_rebuild |= not _is_implied(it, old)
         elif lost or _is_outdated(it, change) or any(_replaces(by, it, old) for by in added):
             change.needs_rebuild = True

@@ -196,4 +196,4 @@ def _comment(kind: Any, dialect: sa.Dialect) -> str | None:
 def is_same_type(old: Column, new: Column) -> bool:
     """Compares only the names, of which some are written in another way today."""
     was, now = (_BETTER_TYPES.get(it.type.upper(), it.type).upper().split() for it in (old, new))
-    return "".join(was) == "".join(now)
+    return "".join(was).replace(",0)", ")") == "".join(now).replace(",0)", ")")

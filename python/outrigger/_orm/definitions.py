@@ -11,13 +11,15 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 
 MODEL_COMMENT = "/* model */"
 LIMIT_COMMENT = "/* model: limit */"  # Before the check that stands for the limit of a type.
 _TOKEN = re.compile(
     r"""(?:'[^']*')+|(?:"[^"]*")+|`[^`]*`|\[[^]]*]|--.*|/\*(?s:.*?)\*/|\d+\.\d*|[\w$]+|[!=<>]=|<>|\S"""
 )
+_AMOUNT = re.compile(r"DECIMAL_TEXT(?P<size>\((?P<precision>\d+)(?:, *(?P<scale>\d+))?\))?")
+_TYPE_IN_COMMENT = re.compile(r"\s*/\* (DECIMAL_TEXT\(\d+, \d+\)) \*/")
 _OF_TABLE = {"CONSTRAINT", "PRIMARY", "UNIQUE", "CHECK", "FOREIGN"}
 _OF_COLUMN = _OF_TABLE | {"NOT", "NULL", "DEFAULT", "COLLATE", "REFERENCES", "GENERATED", "AS"}
 _KINDS = {"NOT": "NOT NULL", "FOREIGN": "REFERENCES", "AS": "GENERATED"}
@@ -258,6 +260,7 @@ class Column:
     spelling: str  # Of its name, in SQL.
     type: str
     comment: str | None  # The type of the model, where SQLite has one name for several types.
+    type_in_comment: str = ""  # A STRICT table has the size of an amount only there.
 
 
 @dataclasses.dataclass
@@ -287,12 +290,14 @@ class Table:
             items[0].name, _text(items[:1]), _text(kind), kind[0].comment if kind else None
         )
         self.columns[key] = column
-        for it in (_clause(part, key) for part in parts):
-            is_decimal = it.kind == "COLLATE" and it.value.exact == "decimal"
-            if is_decimal and column.type.upper().startswith("DECIMAL_TEXT"):
-                column.type += f" {it.text}"
-            elif it.kind != "NULL":
-                self.clauses.append(it)
+        clauses = [it for it in (_clause(part, key) for part in parts) if it.kind != "NULL"]
+        orders = [it for it in clauses if it.kind == "COLLATE" and it.value.exact == "decimal"]
+        if kind and (found := _TYPE_IN_COMMENT.match(kind[0].source, kind[-1].end)):
+            column.type_in_comment = found[1]
+        if orders and column.type.upper().startswith("DECIMAL_TEXT"):
+            column.type += f" {orders[0].text}"
+            clauses = [it for it in clauses if it not in orders]
+        self.clauses += clauses
 
     def find(self, kind: str, column: str | None = None) -> Clause | None:
         found = (it for it in self.clauses if it.kind == kind)
@@ -316,6 +321,30 @@ class Table:
     def limited(self) -> set[str]:
         """The columns that have a check for the limit of their type."""
         return {it.owner for it in self.clauses if it.is_limit and it.owner}
+
+    def with_amounts(self, keys: Container[str]) -> Table:
+        """Gives these columns the type of a model's amounts, if they are the amounts of a STRICT table."""
+        table = dataclasses.replace(self, columns={**self.columns})
+        for key, column in self.columns.items():
+            order = self.find("COLLATE", key)
+            is_amount = order and order.value.exact == "decimal" and column.type.upper() == "TEXT"
+            if "STRICT" in self.options and key in keys and is_amount:
+                type_ = f"{column.type_in_comment or 'DECIMAL_TEXT'} COLLATE decimal"
+                table.columns[key] = dataclasses.replace(column, type=type_, type_in_comment="")
+                table.clauses = [
+                    it for it in table.clauses if (it.kind, it.owner) != ("COLLATE", key)
+                ]
+        return table
+
+    def is_part_of_type(self, it: Clause) -> bool:
+        """Whether this is the check that the node adds to a `NUMERIC(12, 2)`."""
+        found = _AMOUNT.match(self.columns[it.owner].type) if it.owner else None
+        if not it.owner or not found or not found["size"] or it.has_comment or it.name:
+            return False
+        name = self.columns[it.owner].spelling
+        limit = f"1e{int(found['precision']) - int(found['scale'] or 0)}"
+        check = clause(f"CHECK ({name} > '-{limit}' AND {name} < '{limit}')", it.owner)
+        return (it.kind, it.value.exact) == (check.kind, check.value.exact)
 
     @property
     def has_counter(self) -> bool:
@@ -342,7 +371,11 @@ class Table:
         own = sorted((it for it in self.clauses if it.owner == key), key=lambda it: not it.is_limit)
         clauses = map(str, own)
         comment = f"/* model: {column.comment} */" if column.comment else ""
-        return " ".join(filter(None, [column.spelling, comment, column.type, *clauses]))
+        type_ = column.type + f" /* {column.type_in_comment} */" * bool(column.type_in_comment)
+        if "STRICT" in self.options and (found := _AMOUNT.match(type_)):  # As the node writes it.
+            size = f" /* DECIMAL_TEXT({found['precision']}, {found['scale'] or 0}) */"
+            type_ = f"TEXT{size if found['size'] else ''}{type_[found.end() :]}"
+        return " ".join(filter(None, [column.spelling, comment, type_, *clauses]))
 
     def sql(self, spelling: str) -> str:
         lines = [*map(self.column_sql, self.columns)]
