@@ -135,6 +135,14 @@ class _Context(SQLiteExecutionContext):
         if isinstance(self.compiled, Compiler) and self.compiled.kinds.checks:
             for values in self.compiled_parameters:
                 self.compiled.check_parameters(values)
+        if isinstance(self.compiled, Compiler) and not self.compiled.kinds.may_be_cached:
+            self._leave_cache()
+
+    def _leave_cache(self) -> None:
+        cache = self.execution_options.get("compiled_cache", self.root_connection.engine._compiled_cache) or {}
+        own = self.compiled and self.compiled.cache_key
+        for key in [key for key in [*cache] if own and key[1] == own.key]:
+            cache.pop(key, None)
 
     def create_server_side_cursor(self) -> Any:
         """For `AsyncSession.stream`. The rows arrive at once all the same."""

@@ -376,6 +376,24 @@ def test_time_with_a_zone_keeps_its_moment(bills: Bills) -> None:
     assert due == found.replace(tzinfo=None)
 
 
+def test_choice_has_a_zone_only_from_its_parts_or_from_its_author(bills: Bills) -> None:
+    """SQLAlchemy takes the sum for a time with a zone, and PostgreSQL does not."""
+    bills.run(lambda tx: session(tx).add(Bill(id=5, paid=NOW, due=NOON)))
+    day = sa.cast(DUE, sa.Date)
+    plain, zoned = (Bill.paid - day) + day, sa.DateTime(timezone=True)
+    inner = select(plain.label("at")).where(ID == 5).subquery()
+    for it in (func.min(plain), func.coalesce(func.max(plain), DUE), func.min(inner.c.at)):
+        assert bills.values(select(it)) == [NOW.replace(tzinfo=None)]
+
+    for it in (
+        func.min(plain, type_=zoned),
+        func.min(Bill.paid, type_=sa.DateTime()),
+        func.coalesce(func.min(plain), func.min(Bill.paid)),
+    ):
+        assert bills.values(select(it)) == [NOW]
+    assert bills.values(select(func.min(DUE, type_=zoned))) == [NOON.replace(tzinfo=UTC)]
+
+
 def test_comparison_takes_each_spelling_of_a_time_and_uses_its_index(bills: Bills) -> None:
     spellings = ["2026-01-01 12:00:00", "2026-01-01 12:00:00.000", "2026-01-01 12:00:00.000000"]
     rows = [(it, id) for id, it in enumerate(spellings, 1)]

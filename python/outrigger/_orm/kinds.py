@@ -245,6 +245,7 @@ class Kinds:
         self.has_guards = not is_for_schema
         # Unlike an index, a check or a computed column need not have the text of any statement.
         self.is_for_table = False
+        self.may_be_cached = True
         # Each gets the value of its parameter at each run, because SQLAlchemy compiles only once.
         self.checks: list[tuple[Any, Callable[[Any], None]]] = []
 
@@ -274,7 +275,7 @@ class Kinds:
             found = max(map(self.of, parts))
             if declared is Kind.TEXT and found is not Kind.DECIMAL:
                 return declared
-            if {declared, found} == TIMES:
+            if {declared, found} == TIMES and (found is Kind.ZONED or self._has_own_type(it)):
                 return Kind.ZONED
             # SQLAlchemy has the type from a part, and may be wrong about that part.
             is_days = found is Kind.INTEGER and declared is Kind.DATE
@@ -284,6 +285,13 @@ class Kinds:
         if isinstance(it, elements.Extract):
             return Kind.DECIMAL if it.field.lower() in FRACTIONAL_FIELDS else declared
         return self._of_call(declared, Call(it))
+
+    def _has_own_type(self, choice: Any) -> bool:
+        """Whether the author has given the type. Otherwise SQLAlchemy has taken that of a part."""
+        of_parts = [getattr(part, "type", None) for part in choices(choice)]
+        # The key of SQLAlchemy's cache is the same if the author gives a type that equals a part's.
+        self.may_be_cached &= self.of_type(choice.type) not in map(self.of_type, of_parts)
+        return not any(it is choice.type for it in of_parts)
 
     def comes_from_float(self, it: Any) -> bool:
         """Whether PostgreSQL has a float here, as for a choice between a float and a decimal."""
