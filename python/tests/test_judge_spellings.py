@@ -335,6 +335,24 @@ def test_table_of_an_older_generator_or_of_alembic_is_known(
         assert box.sql("SELECT * FROM t") == [stored]
 
 
+@pytest.mark.parametrize(
+    "word", ["window", "offset", "left", "desc", "by", "filter", "like", "indexed", "recursive"]
+)
+def test_column_may_have_a_keyword_as_its_name(word: str) -> None:
+    tables = f"""CREATE TABLE t (n INTEGER, {word} INTEGER, id /* model: Uuid */ CHAR(32), at DATETIME);
+        CREATE VIEW v (a, b) AS SELECT {word}, id FROM t"""
+
+    def write(tx: Transaction) -> None:
+        tx.sql("INSERT INTO t VALUES (1, 1, ?, NULL)", ID)
+        tx.sql(f"INSERT INTO t ({word}, id) VALUES (1, ?)", ID)
+        tx.sql(f"UPDATE t SET {word} = 2, at = ?", NOON)
+
+    with Sandbox(app_of(tables)) as box:
+        call(box, write)
+        assert box.sql("SELECT id, at FROM t") == [(ID.hex, f"{NOON}.000000")] * 2
+        assert box.sql("SELECT a FROM v WHERE b = ?", ID) == [(2,), (2,)]
+
+
 def test_schema_is_read_once_and_again_after_it_has_changed(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

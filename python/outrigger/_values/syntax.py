@@ -12,14 +12,25 @@ from .parameters import tokens
 
 _CLAUSES = {"with", "select", "values", "into", "update", "set", "from", "where", "group", "having"}
 _CLAUSES |= {"window", "order", "limit", "on conflict", "do update", "returning"}
+_JOINS = {"left", "right", "full", "inner", "outer", "cross", "natural"}
 # The operands of these bind more tightly than they do, so each of them ends a term.
 _DIVIDERS = _CLAUSES | {",", ";", "and", "or", "not", "when", "then", "else", "as", "on", "using"}
 _DIVIDERS |= {"distinct", "all", "by", "asc", "desc", "offset", "union", "except", "intersect"}
-_DIVIDERS |= {"join", "left", "right", "full", "inner", "outer", "cross", "natural"}
-_DIVIDERS |= {"insert", "delete", "recursive", "materialized", "indexed"}
+_DIVIDERS |= {"join", *_JOINS, "insert", "delete", "recursive", "materialized", "indexed"}
 _OPERATORS = {"is", "in", "between", "like", "glob", "regexp", "escape", "collate", "exists"}
 _OPERATORS |= {"isnull", "notnull", "over", "filter", "case"}
 _OPERANDS = {"name", "(", "case", "?", "literal"}
+# SQLite takes these for names, unless they follow an operand or one of the words beside them.
+_ALSO_NAMES: dict[str, set[str]] = {
+    **{it: set() for it in ("window", "offset", "asc", "desc", "over", "filter")},
+    **{it: set() for it in ("like", "glob", "regexp")},
+    **{it: _JOINS for it in _JOINS},
+    "by": {"order", "group", "indexed"},
+    "indexed": {"not"},
+    "materialized": {"as", "not"},
+    "recursive": {"with"},
+}
+_ENDS_OF_OPERANDS = {"name", "?", "literal", ")", ".", "isnull", "notnull"}
 _PAIRS = {(it[:-1], it[-1]): it for it in ("<=", ">=", "!=", "<<", ">>", "->", "->>", "||")}
 _PAIRS |= {("not", it): f"not {it}" for it in ("in", "between")}
 _PAIRS |= {("not", it): it for it in ("like", "glob", "regexp")}
@@ -96,12 +107,14 @@ def _items(sql: str) -> list[Item]:
             whole = items[-1]
             whole.table, whole.name, whole.end = whole.name, text.strip('"`[]'), token.end()
         else:
-            word = _word_of(text)
+            word = _word_of(text, last.word)
             items.append(Item(word, *token.span(), text.strip('"`[]') if word == "name" else ""))
     return items
 
 
-def _word_of(text: str) -> str:
+def _word_of(text: str, before: str) -> str:
+    if text in _ALSO_NAMES:
+        return text if before in _ENDS_OF_OPERANDS or before in _ALSO_NAMES[text] else "name"
     if text[0] in "?:@$":
         return "?"
     if text[0] == "'" or text[0].isdigit() or text == "null":
