@@ -1,8 +1,10 @@
 """Plain SQL with UUIDs and times on the tables of models. PostgreSQL runs the same statements."""
 
+import cProfile
 import re
 import runpy
 import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta, timezone
@@ -13,6 +15,7 @@ from uuid import UUID
 import pytest
 import sqlalchemy as sa
 from outrigger._program import conversation
+from outrigger._values.spellings import Speller
 from outrigger.alembic import next_migration
 from outrigger.sqlalchemy import engine, read_only_engine, session
 from support.cluster import dev
@@ -323,6 +326,7 @@ def test_row_that_was_stored_with_hyphens_is_still_found(box: Sandbox) -> None:
         ("\n  id CHAR(32) NOT NULL,\n  at DATETIME,\n  PRIMARY KEY (id)\n", False),
         ("\n    id CHAR(32) NOT NULL,\n    at DATETIME,\n    PRIMARY KEY (id)\n", True),
         ("\n    id CHAR(32) NOT NULL, \n    at DATETIME\n", True),
+        ("id CHAR(32) NOT NULL, \n    at DATETIME", False),
         ("id /* model: own type */ CHAR(32), at /* model: own type */ DATETIME", True),
     ],
 )
@@ -333,6 +337,16 @@ def test_table_of_an_older_generator_or_of_alembic_is_known(
         call(box, lambda tx: tx.sql("INSERT INTO t VALUES (?, ?)", ID, NOON))
         stored = (ID.hex, f"{NOON}.000000") if is_of_model else (str(ID), str(NOON))
         assert box.sql("SELECT * FROM t") == [stored]
+
+
+def test_import_in_a_command_changes_no_spelling(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise the first command of a process would decide for all others."""
+    table = "CREATE TABLE t (\n    id CHAR(32) NOT NULL,\n    PRIMARY KEY (id)\n)"
+    monkeypatch.delitem(sys.modules, "sqlalchemy")
+    with Sandbox(app_of(table)) as box:
+        monkeypatch.undo()
+        insert = "INSERT INTO t VALUES (?) RETURNING id"
+        assert call(box, lambda tx: tx.sql(insert, ID)) == [(str(ID),)]
 
 
 @pytest.mark.parametrize(
@@ -351,6 +365,26 @@ def test_column_may_have_a_keyword_as_its_name(word: str) -> None:
         call(box, write)
         assert box.sql("SELECT id, at FROM t") == [(ID.hex, f"{NOON}.000000")] * 2
         assert box.sql("SELECT a FROM v WHERE b = ?", ID) == [(2,), (2,)]
+
+
+@pytest.mark.parametrize(
+    ("statement", "part"),
+    [
+        ("UPDATE t SET at = CASE id {} END", "WHEN ? THEN ?"),
+        ("UPDATE t SET at = CASE {} END", "WHEN id = ? THEN ?"),
+        ("SELECT 1 FROM t WHERE 0 {}", "OR id = ? AND at = ?"),
+    ],
+)
+def test_work_grows_like_the_statement(statement: str, part: str) -> None:
+    tables = [("t", "table", "CREATE TABLE t (id /* model: Uuid */ CHAR(32), at DATETIME)")]
+
+    def calls(parts: int) -> int:
+        with cProfile.Profile() as profile:
+            sql = statement.format(f"{part} " * parts)
+            Speller().spelled(sql, [ID, NOON] * parts, lambda _: tables)
+        return sum(it.callcount for it in profile.getstats())
+
+    assert calls(200) < 2.2 * calls(100)
 
 
 def test_schema_is_read_once_and_again_after_it_has_changed(

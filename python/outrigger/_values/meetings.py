@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import functools
 
 from .model_columns import OF_ANY_SPELLING, UNKNOWN, Kinds, Names, choices, is_star
 from .syntax import Item, Term
@@ -53,6 +54,9 @@ class Meetings:
     def __init__(self, sql: str, names: Names) -> None:
         self._sql, self._names, self._inserted = sql, names, names.inserted()
         self._lists: dict[Item, Meeting] = {}  # A list can have thousands of parameters.
+        # So can a CASE.
+        self._choices = functools.cache(lambda item: {*(choices(item) or ())})
+        self._tested = functools.cache(self._tested_kinds)
 
     def of(self, parameter: Item) -> Meeting:
         """Goes outwards from the parameter, until its value is stored or compared."""
@@ -67,18 +71,22 @@ class Meetings:
             item = term.bracket
             if self._has_own_spelling(item):
                 return _NONE
-            if term in (choices(item) or ()):
-                way, beside = max(way, _Way.CHOSEN), beside or self._names.kinds([item])
+            if term in self._choices(item):
+                way, beside = max(way, _Way.CHOSEN), beside or self._names.of_item(item)
             elif item.name in OF_ANY_SPELLING:
                 way, beside = _Way.DATED, Kinds()
             elif item.word == "case" or item.name == "nullif":
-                parts = [it for it in item.terms if it.divider not in ("then", "else")]
-                if kinds := Kinds().union(*(self._names.kinds(it.items) for it in parts)):
+                if kinds := self._tested(item):
                     return _after(way, Meeting(kinds, Use.ONCE), beside)
                 way = _Way.COMPUTED
             else:
                 way = _Way.COMPUTED
         return _NONE
+
+    def _tested_kinds(self, item: Item) -> Kinds:
+        """Of what a `CASE` or `nullif` compares."""
+        parts = (it for it in item.terms if it.divider not in ("then", "else"))
+        return Kinds().union(*(self._names.kinds(it.items) for it in parts))
 
     def _has_own_spelling(self, call: Item) -> bool:
         """Whether the author has said what becomes of the value."""

@@ -6,9 +6,9 @@ It knows such a column by the definition of its table, because the models may no
 from __future__ import annotations
 
 import dataclasses
+import functools
 import itertools
 import re
-import sys
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
@@ -34,6 +34,7 @@ _TYPES = {"CHAR(32)": "Uuid", "UUID": "Uuid", "DATE": "Date", "TIME": "Time"}
 _TYPES |= {"DATETIME": "DateTime", "TIMESTAMP": "DateTime"}
 _COLUMN = re.compile(r"\s*(?:/\* model: (?P<comment>.*?) \*/\s*)?(?P<type>\w*(?:\(32\))?)")
 _CONSTRAINT = re.compile(r"(?i)(CONSTRAINT|PRIMARY|UNIQUE|CHECK|FOREIGN)\b")
+_OF_SQLALCHEMY = re.compile(r"[^\n]*\(\n(\t|    ).*, \n\1", re.DOTALL)
 _KEY_IN_OWN_LINE = re.compile(r",\n    PRIMARY KEY \([^,)]+(?P<more>,)?")
 
 
@@ -46,23 +47,23 @@ class Column(NamedTuple):
 class Schema:
     """`definitions` has the rows of `DEFINITIONS`."""
 
-    def __init__(self, definitions: Iterable[tuple[str, str, str]]) -> None:
+    def __init__(self, definitions: Iterable[tuple[str, str, str]], has_models: bool) -> None:
         rows = list(definitions)
         texts = {name: sql for name, kind, sql in rows if kind == "table"}
-        of_models = _tables_of_models(texts)
+        of_models = _tables_of_models(texts, has_models)
 
         self.tables = {name: _columns(sql, name in of_models) for name, sql in texts.items()}
         self.views = {name: parse(sql) for name, kind, sql in rows if kind == "view"}
 
 
-def _tables_of_models(tables: dict[str, str]) -> set[str]:
+def _tables_of_models(tables: dict[str, str], has_models: bool) -> set[str]:
     """Those with a comment of our generator, or with the space that SQLAlchemy leaves at each line's end."""
     found = {
         name
         for name, sql in tables.items()
-        if re.search(r"/\* model[: ]", sql) or re.search(", \n(\t|    )", sql) and ",\n" not in sql
+        if re.search(r"/\* model[: ]", sql) or _OF_SQLALCHEMY.match(sql) and ",\n" not in sql
     }
-    if "sqlalchemy" not in sys.modules:
+    if not has_models:
         return found
 
     # The first generators wrote no comments. People write a key of several columns as they did.
@@ -110,6 +111,10 @@ class Names:
     _results: dict[Item, list[Column]] = dataclasses.field(default_factory=dict)
 
     def __post_init__(self) -> None:
+        # Each parameter of a long condition or a long CASE asks for the same.
+        self._sources = functools.cache(_sources)
+        self.of_item = functools.cache(lambda item: self.kinds([item]))
+
         names, unread = set[str](), [self.statement]
         while unread:
             new = {item.name for item in unread.pop().walk()} - names
@@ -170,10 +175,10 @@ class Names:
         """Returns the columns of the tables of the query in which this term stands, or of one of them."""
         is_assigned = term.clause == "set" and term.divider in ("set", ",")
         columns = []
-        for source in term.bracket.terms:
+        for source in self._sources(term.bracket):
             if is_assigned and source.clause == "from":
                 continue
-            if source.select == term.select and _is_source(source):
+            if source.select == term.select:
                 name = "excluded" if (table, source.divider) == ("excluded", "into") else ""
                 if table in ("", name, source.alias or source.items[0].name):
                     columns += self._source(source.items[0])
@@ -239,6 +244,10 @@ def is_star(term: Term) -> bool:
 def _is_source(term: Term) -> bool:
     is_listed = term.divider == "," and term.clause == "from"
     return is_listed or term.divider in ("from", "join", "update", "into")
+
+
+def _sources(bracket: Item) -> list[Term]:
+    return [term for term in bracket.terms if _is_source(term)]
 
 
 def _clause(term: Term, clause: str) -> Iterator[Term]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 import functools
+import sys
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date, datetime, time, timedelta
@@ -58,6 +59,8 @@ class Speller:
 
     def __init__(self) -> None:
         self._statement_of: Callable[[str], _Statement | None] | None = None
+        # Asked only now, or an import in one command would change the spellings of later ones.
+        self._has_models = "sqlalchemy" in sys.modules
 
     def forget(self) -> None:
         self._statement_of = None
@@ -71,7 +74,8 @@ class Speller:
             return sql, values
 
         if self._statement_of is None:
-            statement_of = functools.partial(_statement_of, Schema(read(DEFINITIONS)))
+            schema = Schema(read(DEFINITIONS), self._has_models)
+            statement_of = functools.partial(_statement_of, schema)
             self._statement_of = functools.lru_cache(maxsize=256)(statement_of)
         statement = self._statement_of(sql)
         return statement.spelled(values) if statement else (sql, values)
