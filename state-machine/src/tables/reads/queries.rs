@@ -111,7 +111,7 @@ impl Reader {
             } else if *name == SIZE_QUERY {
                 return Ok(Ran::Ended(End::Value(used_bytes(sql)?.to_string().into())));
             } else if *name == FLOATS_QUERY {
-                let warning = Inexact::warning(&Inexact::all(sql)?);
+                let warning = Inexact::warning(sql)?;
                 return Ok(Ran::Ended(End::Value(json!(warning).to_string().into())));
             }
             let run = Run::new(Kind::Query, name, args, (index, time_ms));

@@ -36,6 +36,7 @@ mod triggers;
 mod unusable;
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -105,6 +106,8 @@ pub(crate) struct Pending<'a> {
     whole: usize,
     /// So many of the first run as they are written, or as the log has them. The others are rewritten for amounts.
     as_written: usize,
+    /// How many have run without an error.
+    passed: Cell<usize>,
     /// Whose tables they meet, if it is certain that no earlier release has run the checked ones there.
     switch: Option<CheckedMigrations>,
 }
@@ -196,7 +199,7 @@ pub(crate) fn run_again(
 ) -> Result<(), MachineError> {
     let whole = count_whole(sql, migrations);
     let pending =
-        Pending { sql, unchecked: migrations, checked: &[], whole, as_written, switch: None };
+        Pending { sql, unchecked: migrations, checked: &[], whole, as_written, passed: Cell::new(0), switch: None };
     Ok(pending.apply(None).map(drop)?)
 }
 
@@ -345,7 +348,7 @@ impl<'a> Pending<'a> {
             }
         }
         let as_written = if sql.semantics().refuses_traps { unchecked.len() } else { all.len() };
-        Ok(Self { sql, unchecked, checked, whole, as_written, switch: None })
+        Ok(Self { sql, unchecked, checked, whole, as_written, passed: Cell::new(0), switch: None })
     }
 
     /// Lets them be refused for what they leave behind, too.
@@ -368,20 +371,13 @@ impl<'a> Pending<'a> {
             return Ok(());
         }
         let now_ms = protocol::wall_clock_ms();
-        let Err(stop) = self.try_at(if time_ms == 0 { now_ms } else { time_ms }, || Ok(())) else {
+        let Err(stop) = self.try_as_cluster(if time_ms == 0 { now_ms } else { time_ms }) else {
             return Ok(());
         };
         // An earlier release may have run a down section, on which later migrations rely.
         let has_down = |it: &Migration| running(&it.sql, false) != it.sql;
         if self.unchecked.iter().skip(self.whole).any(has_down)
-            && (Self { whole: self.unchecked.len(), ..*self }).try_out(time_ms).is_ok()
-        {
-            return Ok(());
-        }
-        // The cluster has rewritten those that this release has run. That it has, only its log tells.
-        if self.as_written > self.whole
-            && self.sql.semantics().rewrites_migrations
-            && (Self { as_written: self.whole, ..*self }).try_out(time_ms).is_ok()
+            && (Self { whole: self.unchecked.len(), passed: Cell::new(0), ..*self }).try_out(time_ms).is_ok()
         {
             return Ok(());
         }
@@ -391,10 +387,31 @@ impl<'a> Pending<'a> {
             Stop::Rule(_) if may_be_time => Ok(()),
             Stop::Rows(error) if may_be_time => {
                 let long_ago =
-                    self.try_at(0, || Ok(())).map_err(|stop| MachineError::from(stop).to_string());
+                    self.try_as_cluster(0).map_err(|stop| MachineError::from(stop).to_string());
                 if long_ago == Err(error.to_string()) { Err(error) } else { Ok(()) }
             }
             Stop::Rule(error) | Stop::Rows(error) | Stop::Other(error) => Err(error),
+        }
+    }
+
+    /// Of the unchecked ones, an earlier release has run the first as they are written, and this release has rewritten the others.
+    /// Only the log tells where that has changed. So all are rewritten, but those up to one that fails in that form.
+    fn try_as_cluster(&self, time_ms: u64) -> Result<(), Stop> {
+        let may_rewrite = self.sql.semantics().rewrites_migrations;
+        let mut as_written = if may_rewrite { self.whole.min(self.as_written) } else { self.as_written };
+        let mut earlier = None;
+        loop {
+            let attempt = Self { as_written, passed: Cell::new(0), ..*self };
+            let Err(stop) = attempt.try_at(time_ms, || Ok(())) else { return Ok(()) };
+            let passed = attempt.passed.get();
+            if passed < as_written {
+                // It fails in both forms, and the error of the rewritten one is that of this release.
+                return Err(earlier.unwrap_or(stop));
+            } else if as_written == self.as_written {
+                return Err(stop);
+            }
+            as_written = self.as_written.min(passed + 1);
+            earlier = Some(stop);
         }
     }
 
@@ -516,6 +533,7 @@ impl<'a> Pending<'a> {
         if let Some(exact) = &exact {
             Authored::save(sql, exact)?;
         }
+        self.passed.set(place + 1);
         Ok(Migration { exact, ..migration.clone() })
     }
 }

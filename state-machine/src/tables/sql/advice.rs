@@ -28,7 +28,7 @@ const FOR_ANY: &str = "TRUE IN (SELECT t.x > y FROM …) for t.x > ANY (SELECT y
 /// Tokens that follow each other, with `|` between alternatives; and what to write. The first row that fits counts.
 ///
 /// `python/tests/test_advice.py` runs what they say beside PostgreSQL.
-const FOR_ERRORS: [(&str, &str); 29] = [
+const FOR_ERRORS: [(&str, &str); 33] = [
     (
         "AT TIME ZONE",
         "the time in UTC, and convert it in your program. SQLite knows no time zones, and a fixed offset such as '+1 hour' misses summer time",
@@ -109,6 +109,14 @@ const FOR_ERRORS: [(&str, &str); 29] = [
         "ALTER COLUMN",
         "a new table, copy the rows, drop the old table, rename the new one, and create its indexes and triggers again",
     ),
+    ("CREATE OR REPLACE VIEW", "DROP VIEW IF EXISTS, and then CREATE VIEW"),
+    (
+        "FUNCTION|PROCEDURE",
+        "the statements into the trigger itself: CREATE TRIGGER name AFTER INSERT ON t WHEN … BEGIN …; END. \
+         It refuses a row with SELECT RAISE(ABORT, 'why')",
+    ),
+    ("USING btree|hash", "the index without USING"),
+    ("~", "x REGEXP 'pattern' for x ~ 'pattern'"),
     ("ON DUPLICATE KEY", "ON CONFLICT (key) DO UPDATE SET x = excluded.x"),
 ];
 
@@ -163,6 +171,9 @@ pub(crate) fn add(detail: &mut String, statement: &str) {
     }
     if detail.starts_with("Expression tree is too large") || detail == "Recursion limit" {
         detail.push_str(". Divide it into simpler expressions or statements");
+    }
+    if detail.starts_with("wrong number of arguments to function trunc") {
+        detail.push_str(". For trunc(x, 2), write trunc(CAST(x AS NUMERIC) * 100) * 0.01");
     }
     if detail.contains('\u{a0}') {
         detail.push_str(
@@ -299,18 +310,31 @@ fn in_definition(tokens: &[Token<'_>]) -> Option<String> {
 pub(crate) fn for_migration(sql: &str) -> Vec<String> {
     let mut found = Vec::new();
     for statement in statements(sql) {
-        found.extend(modifiers::unreadable(statement));
+        let start = statement.as_ptr().addr() - sql.as_ptr().addr();
+        found.extend(modifiers::unreadable(statement).map(|why| (start, why)));
         let is_of_rows = code(statement).take(4).any(|it| it.is(&["INSERT", "REPLACE"]));
         // The rows of a dump would take long.
         if is_of_rows && !has_word(statement, "cast") {
             continue;
         }
+
         let all: Vec<_> = code(statement).collect();
-        found.extend(tails(&all).filter_map(in_expression).map(str::to_owned));
-        if begins_with(&all, "CREATE|ALTER TABLE") {
-            found.extend(tails(&all).filter_map(in_definition));
+        let is_table = begins_with(&all, "CREATE|ALTER TABLE");
+        for tokens in tails(&all) {
+            let in_table = is_table.then(|| in_definition(tokens)).flatten();
+            let why = in_table.or_else(|| in_expression(tokens).map(str::to_owned));
+            // A column begins after the comma that its pattern has.
+            found.extend(why.map(|why| (start + tokens.get(1).unwrap_or(&tokens[0]).at, why)));
         }
     }
-    found.dedup();
-    found
+
+    found.dedup_by(|later, earlier| later.1 == earlier.1);
+    let mut line = 1;
+    let mut counted = 0;
+    let with_line = |(at, why): (usize, String)| {
+        line += sql[counted..at.max(counted)].matches('\n').count();
+        counted = at.max(counted);
+        format!("in line {line}, {why}")
+    };
+    found.into_iter().map(with_line).collect()
 }

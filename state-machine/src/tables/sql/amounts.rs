@@ -11,6 +11,7 @@
 mod catalog;
 mod definitions;
 mod layout;
+mod numeric;
 mod reader;
 mod rules;
 mod source;
@@ -26,8 +27,9 @@ use sqlite3_parser::Bump;
 
 use self::catalog::Column;
 pub(crate) use self::catalog::{Catalog, makes_amounts, names_in, unquoted};
-pub(crate) use self::definitions::{Definition, with_exact_types};
-pub(crate) use self::layout::{Head, ObjectKind, amounts_in};
+pub(crate) use self::definitions::Definition;
+pub(crate) use self::numeric::with_exact_types;
+pub(crate) use self::layout::{Head, ObjectKind, amounts_in, has_part, numeric_columns};
 use self::reader::{Reading, Role};
 use self::rules::{Fault, Manner, shown};
 use self::source::{Source, parse, with_stack};
@@ -72,7 +74,7 @@ pub(crate) struct Rewritten {
     /// `None` if the statement is right as it is.
     text: Option<String>,
     refusal: Option<Refusal>,
-    /// See [`Definition::replaces_floats`].
+    /// Whether SQLite would compute an amount with floats if it ran the statement as it is written.
     replaces_floats: bool,
     /// Those of its result.
     columns: Vec<Column>,

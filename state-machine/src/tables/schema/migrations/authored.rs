@@ -44,9 +44,11 @@ impl Object {
         select.query_map([], read)?.collect()
     }
 
-    /// Whether SQLite runs its text only with a statement that uses it, so that it can be created again at no cost.
-    pub(super) fn is_code(&self) -> bool {
-        matches!(self.kind, ObjectKind::View | ObjectKind::Trigger)
+    /// Returns the views and triggers. SQLite runs their texts only with a statement that uses them, so they can be created again at no cost.
+    pub(super) fn code(sql: &Sql) -> Result<Vec<Self>> {
+        let mut all = Self::all(sql)?;
+        all.retain(|object| object.kind.is_code());
+        Ok(all)
     }
 }
 
@@ -112,45 +114,24 @@ impl Authored {
         Ok(new.map(|(stored, written)| (stored.clone(), written.clone())).collect())
     }
 
-    /// Returns what [`Self::follow_alter`] needs, from before the statement: the table, the rewritten objects that name it,
-    /// and all that SQLite must know to understand these. It is empty if no author's text can change.
+    /// Returns what [`Self::follow_alter`] needs, from before the statement: the table, and the rewritten tables and indexes that
+    /// name it. It is empty if no author's text can change. `is_rewritten`: the statement itself is.
     pub(super) fn around(&self, sql: &Sql, table: &str, is_rewritten: bool) -> Result<Vec<Object>> {
         let table = table.to_ascii_lowercase();
-        let mut rest = Object::all(sql)?;
-        if rest.iter().any(|object| object.is_temporary && object.table == table) {
+        let mut all = Object::all(sql)?;
+        let is_temporary = all.iter().any(|object| object.is_temporary && object.table == table);
+        all.retain(|object| !object.is_temporary && !object.kind.is_code());
+
+        let is_affected = |object: &Object| self.is_rewritten(object) && names_in(&object.stored).contains(&table);
+        let mut tables: BTreeSet<_> = all.iter().filter(|it| is_affected(it)).map(|it| it.table.clone()).collect();
+        if is_temporary || tables.is_empty() && !is_rewritten {
             return Ok(Vec::new());
         }
-        rest.retain(|object| !object.is_temporary);
 
-        let names_table = |object: &mut Object| {
-            self.is_rewritten(object) && names_in(&object.stored).contains(&table)
-        };
-        let mut found: Vec<_> = rest.extract_if(.., names_table).collect();
-        if found.is_empty() && !is_rewritten {
-            return Ok(found);
-        }
-
-        let mut needed = BTreeSet::from([table]);
-        let mut seen = 0;
-        loop {
-            for object in &found[seen..] {
-                needed.insert(object.table.clone());
-                needed.extend(if object.is_code() {
-                    names_in(&object.stored)
-                } else {
-                    BTreeSet::new()
-                });
-            }
-            seen = found.len();
-            found.extend(rest.extract_if(.., |object| {
-                matches!(object.kind, ObjectKind::Table | ObjectKind::View)
-                    && needed.contains(&object.table)
-            }));
-            if found.len() == seen {
-                found.sort_by_key(|object| (object.kind, object.rowid));
-                return Ok(found);
-            }
-        }
+        tables.insert(table.clone());
+        all.retain(|object| object.kind == ObjectKind::Table && tables.contains(&object.table) || is_affected(object));
+        all.sort_by_key(|object| object.kind);
+        Ok(all)
     }
 
     /// Call it when an `ALTER TABLE` has run. Only SQLite knows which words of a text mean the table or its column. So it runs the

@@ -1,23 +1,25 @@
 //! Passes the statements of new migrations through the [rules for amounts](crate::tables::sql::amounts). Only the leader does that.
 //!
 //! A table or an index is rewritten once, because its rows depend on its text. A view or a trigger is created as it is written,
-//! since it may name a table that comes later. It is rewritten before a statement can use it, and again whenever something
+//! since it may name a table that comes later. It is [rewritten](dependents) before a statement can use it, and again whenever something
 //! that it names has changed, because a column may have become an amount.
 //!
 //! What an earlier release has created stays as it is, because stored answers never change.
+
+mod dependents;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rusqlite::OptionalExtension;
 
 use super::authored::{Authored, Object};
-use super::{foreign, unusable};
+use super::foreign;
 use crate::tables::sql::amounts::{
     Catalog, Definition, Head, ObjectKind, Refusal, is_of_rows, makes_amounts,
     may_need_exact_index, names_in, with_exact_types,
 };
 use crate::tables::sql::tokens::{begins, statements, whole_tokens};
-use crate::tables::sql::{Failure, Mode, Sql, quoted, rejected};
+use crate::tables::sql::{Failure, Mode, Sql, rejected};
 
 /// Why a migration is not rewritten.
 pub(super) enum Unwritten {
@@ -77,25 +79,31 @@ pub(super) struct Rewriter<'a> {
     changed: BTreeSet<String>,
     /// For each view and trigger of the running migration, the line of its name.
     lines: BTreeMap<Key, usize>,
-    /// `None` after a change of the schema.
+    /// The names in each text of a view or a trigger.
+    names: BTreeMap<String, BTreeSet<String>>,
+    /// Whether a column has had the type `NUMERIC`, which no earlier release could run as it is meant.
+    pub(super) has_exact_types: bool,
+    /// `None` after a change of the schema that it has not followed.
     catalog: Option<Catalog>,
 }
 
 impl<'a> Rewriter<'a> {
     pub(super) fn new(sql: &'a Sql) -> rusqlite::Result<Self> {
-        let objects = Object::all(sql)?;
+        let has_amounts = Object::all(sql)?.iter().any(|object| makes_amounts(&object.stored));
         let mut rewriter = Self {
             sql,
             authored: Authored::load(sql)?,
-            has_amounts: objects.iter().any(|object| makes_amounts(&object.stored)),
+            has_amounts,
             old: BTreeSet::new(),
             changed: BTreeSet::new(),
             lines: BTreeMap::new(),
+            names: BTreeMap::new(),
+            has_exact_types: false,
             catalog: None,
         };
 
-        for object in objects.iter().filter(|object| object.is_code()) {
-            if rewriter.has_amounts && !rewriter.authored.is_rewritten(object) {
+        for object in &Object::code(sql)? {
+            if has_amounts && !rewriter.authored.is_rewritten(object) {
                 let Definition { text, refusal, .. } = rewriter.rewrite(&object.stored)?;
                 if text.is_some() || refusal.is_some() {
                     rewriter.old.insert(key(object.kind, &object.name));
@@ -130,11 +138,11 @@ impl<'a> Rewriter<'a> {
         }
     }
 
-    /// Call it before a statement that begins in this line runs, and [`Self::note`] afterwards.
+    /// Call it after [`Self::before`] for a statement that begins in this line, and [`Self::note`] when it has run.
     pub(super) fn plan(&mut self, statement: &str, line: usize) -> Result<Planned, Unwritten> {
         self.has_amounts |= makes_amounts(statement);
         let head = Head::of(statement);
-        if let Some(head) = head.as_ref().filter(|head| head.is_code()) {
+        if let Some(head) = head.as_ref().filter(|head| head.kind.is_code()) {
             let line = line + lines_in(&statement[..head.span.start]);
             self.lines.insert(key(head.kind, &head.name), line);
             return Ok(Planned::default());
@@ -154,6 +162,7 @@ impl<'a> Rewriter<'a> {
         };
         let typed = with_exact_types(self.sql, statement).map_err(|why| refuse(statement, why))?;
         let written = typed.as_deref().unwrap_or(statement);
+        self.has_exact_types |= typed.is_some();
 
         let sql = self.sql;
         let is_concerned = self.catalog()?.concerns(sql, written)? && self.accepts(written)?;
@@ -193,16 +202,7 @@ impl<'a> Rewriter<'a> {
         }
         let written = planned.written.as_deref().unwrap_or(statement);
         let Some(head) = Head::of(written) else { return Ok(()) };
-        self.catalog = None;
-        self.changed.insert(head.name.to_ascii_lowercase());
-
-        if begins(statement, &["DROP"]) {
-            self.forget_dropped()?;
-        } else if begins(statement, &["ALTER"]) {
-            // Its last word may be the new name.
-            let last = whole_tokens(statement).filter(|token| !token.is(&[";"])).last();
-            self.changed.extend(last.map_or_default(|name| names_in(name.text)));
-        }
+        self.follow(written, &head)?;
 
         if !planned.around.is_empty() {
             self.authored.follow_alter(self.sql, written, &planned.around)?;
@@ -218,6 +218,46 @@ impl<'a> Rewriter<'a> {
         Ok(())
     }
 
+    /// Notes which names a statement has given another meaning.
+    fn follow(&mut self, statement: &str, head: &Head) -> rusqlite::Result<()> {
+        let mut rest = whole_tokens(&statement[head.span.end..]).filter(|token| !token.is(&[";"]));
+        let mut catalog = self.catalog.take();
+        self.changed.insert(head.name.to_ascii_lowercase());
+
+        let other = if begins(statement, &["DROP"]) {
+            self.forget_dropped()?;
+            None
+        } else if begins(statement, &["ALTER"]) {
+            // It may be the new name.
+            rest.last()
+        } else if head.kind == ObjectKind::Index {
+            // The `ON CONFLICT` of a trigger has to follow the indexes of this table.
+            rest.nth(1)
+        } else {
+            // To read the whole schema again after each new table would take long.
+            catalog.iter_mut().try_for_each(|catalog| catalog.add(self.sql, Some(&head.name)))?;
+            self.catalog = catalog;
+            None
+        };
+        self.changed.extend(other.map_or_default(|name| names_in(name.text)));
+        Ok(())
+    }
+
+    /// The rules go by names alone, so a temporary table or view must not hide one that has to do with amounts.
+    pub(super) fn check_temporary(&self, statement: &str, line: usize) -> Result<(), Unwritten> {
+        let hidden = "SELECT own.name FROM sqlite_temp_schema own CROSS JOIN main.sqlite_schema other \
+                      WHERE own.type IN ('table', 'view') AND other.type IN ('table', 'view') AND own.name = other.name COLLATE NOCASE \
+                      AND (other.type = 'view' OR own.sql || other.sql LIKE '%decimal%')";
+        if !self.has_amounts || Head::of(statement).is_none() {
+            return Ok(());
+        }
+        self.sql.texts(hidden)?.first().map_or(Ok(()), |name| {
+            Err(Unwritten::Refused(format!(
+                "in line {line}, a temporary {name} hides another one, so its amounts are not certain. Give it a name of its own"
+            )))
+        })
+    }
+
     /// A view or a trigger that is created again is no longer old. A table takes its triggers with it.
     fn forget_dropped(&mut self) -> rusqlite::Result<()> {
         if !self.old.is_empty() {
@@ -227,84 +267,6 @@ impl<'a> Rewriter<'a> {
             self.old.retain(|old| left.contains(old));
         }
         Ok(())
-    }
-
-    /// Returns the statements that bring the views and triggers up to date. Run them before a statement can use one.
-    pub(super) fn refresh(&mut self) -> Result<String, Unwritten> {
-        let changed = std::mem::take(&mut self.changed);
-        if changed.is_empty() || !self.has_amounts {
-            return Ok(String::new());
-        }
-        let mut objects = Object::all(self.sql)?;
-        objects.retain(Object::is_code);
-
-        let mut replaced = BTreeSet::new();
-        for at in self.dependents(&objects, changed) {
-            let object = &objects[at];
-            if let Some(text) = self.new_text(object)?.filter(|text| *text != object.stored) {
-                objects[at].stored = text;
-                replaced.insert(at);
-            }
-        }
-        self.catalog = None;
-        Ok(replacement(&objects, &replaced))
-    }
-
-    /// Returns the positions of the views and triggers that name something changed, each after the views that it names.
-    fn dependents(&self, objects: &[Object], mut changed: BTreeSet<String>) -> Vec<usize> {
-        let names_of = |object: &Object| names_in(self.authored.text_of(&object.stored));
-        let mut waiting: Vec<_> = objects.iter().map(names_of).enumerate().collect();
-        let mut views: BTreeSet<_> =
-            objects.iter().filter(|it| it.kind == ObjectKind::View).map(|it| &it.table).collect();
-
-        let mut found = Vec::new();
-        while !waiting.is_empty() {
-            let is_ready = |(at, names): &(usize, BTreeSet<String>)| {
-                let object = &objects[*at];
-                let is_own = |name| object.kind == ObjectKind::View && name == &object.table;
-                !names.iter().any(|name| views.contains(name) && !is_own(name))
-            };
-            // A column can have the name of a view, so there can seem to be a cycle.
-            let (at, names) = waiting.remove(waiting.iter().position(is_ready).unwrap_or(0));
-            let object = &objects[at];
-
-            let is_dependent = !names.is_disjoint(&changed);
-            if object.kind == ObjectKind::View {
-                views.remove(&object.table);
-                changed.extend(is_dependent.then(|| object.table.clone()));
-            }
-            if is_dependent && !self.old.contains(&key(object.kind, &object.name)) {
-                found.push(at);
-            }
-        }
-        found
-    }
-
-    /// Returns `None` for a view or a trigger that has to wait for a table or a column.
-    fn new_text(&mut self, object: &Object) -> Result<Option<String>, Unwritten> {
-        let written = self.authored.text_of(&object.stored).to_owned();
-        let Definition { text, refusal, .. } = self.rewrite(&written)?;
-
-        if let Some(refusal) = refusal {
-            if unusable::all(self.sql)?.iter().any(|unusable| unusable.is_of(&object.name)) {
-                self.changed.insert(object.name.to_ascii_lowercase());
-                return Ok(None);
-            }
-            let what = format!("the {} {}", object.kind.word(), object.name);
-            let before = &written[..written.floor_char_boundary(refusal.at)];
-            let place = match self.lines.get(&key(object.kind, &object.name)) {
-                Some(line) => format!("in line {}, in {what}", line + lines_in(before)),
-                None => format!("it changes a column of {what}, and there"),
-            };
-            return Err(Unwritten::Refused(format!("{place}, {}", refusal.text)));
-        }
-
-        let stored = text.unwrap_or_else(|| written.clone());
-        if object.kind == ObjectKind::View {
-            self.catalog()?.declare_view(&object.name, &stored);
-        }
-        self.authored.note(stored.clone(), written);
-        Ok(Some(stored))
     }
 
     /// Call it at the end of a migration. Returns the author's texts that the tables lack.
@@ -323,45 +285,15 @@ pub(crate) fn run_alone(
 ) -> Result<(), Failure> {
     let run_all = |script: &str| statements(script).try_for_each(&run);
     let mut rewriter = Rewriter::new(sql).map_err(Failure::Machine)?;
+    run_all(&rewriter.before(statement)?)?;
     let planned = rewriter.plan(statement, 1)?;
     planned.script.as_deref().map_or_else(|| run(statement), run_all)?;
     sql.guarded(Mode::Node, |_| rewriter.note(statement, &planned))?;
-    run_all(&rewriter.refresh()?)?;
+    run_all(&rewriter.before("")?)?;
 
     let definitions = rewriter.end_migration().map_err(Failure::Machine)?;
     if definitions.is_empty() {
         return Ok(());
     }
     Authored::save_definitions(sql, &definitions).map_err(Failure::Machine)
-}
-
-/// Whether a statement can read a view or fire a trigger. The empty one stands for the end of a migration.
-pub(super) fn uses_code(statement: &str) -> bool {
-    let is_copy =
-        |head: Head| head.kind == ObjectKind::Table && begins(&statement[head.span.end..], &["AS"]);
-    statement.is_empty() || is_of_rows(statement) || Head::of(statement).is_some_and(is_copy)
-}
-
-/// Returns the statements that give the objects at these positions their new text.
-///
-/// A view takes its triggers with it. And all triggers of a table are created again, because their order decides which fires first.
-fn replacement(objects: &[Object], replaced: &BTreeSet<usize>) -> String {
-    let tables: BTreeSet<_> = replaced.iter().map(|at| &objects[*at].table).collect();
-    let is_trigger = |object: &&Object| object.kind == ObjectKind::Trigger;
-    let triggers =
-        objects.iter().filter(is_trigger).filter(|trigger| tables.contains(&trigger.table));
-    let views = replaced.iter().map(|at| &objects[*at]).filter(|object| !is_trigger(object));
-    let database = |object: &Object| if object.is_temporary { "temp." } else { "main." };
-
-    let dropped = triggers.clone().chain(views.clone()).map(|object| {
-        let kind = object.kind.word().to_ascii_uppercase();
-        format!("DROP {kind} {}{};\n", database(object), quoted(&object.name))
-    });
-    let created = views.chain(triggers).map(|object| {
-        let name_at = Head::of(&object.stored).map_or(0, |head| head.span.start);
-        let (create, rest) = object.stored.split_at(name_at);
-        // The text of a view can end with a comment.
-        format!("{create}{}{rest}\n;\n", database(object))
-    });
-    dropped.chain(created).collect()
 }

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use protocol::level;
+use serde_json::json;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::floats::{self, Inexact};
@@ -82,7 +83,7 @@ fn each_place_of_a_schema_computes_as_a_statement_does() {
             "INSERT INTO t VALUES (1, 1.005) RETURNING b",
             "1.01",
         ),
-        ("CREATE TABLE t (a NUMERIC(4, 2))", "INSERT INTO t VALUES (99.995)", "CHECK constraint failed: a > '-1e2' AND a < '1e2'"),
+        ("CREATE TABLE t (a NUMERIC(4, 2))", "INSERT INTO t VALUES (99.995)", "CHECK constraint failed: a fits NUMERIC(4, 2)"),
         (
             "CREATE TABLE t (a NUMERIC, b NUMERIC CHECK (a+b = 0.3) CHECK (b > 0), CHECK (a > 0))",
             "INSERT INTO t VALUES (0.1, 0.2); INSERT INTO t VALUES (0.1, 0.21)",
@@ -130,6 +131,35 @@ fn each_place_of_a_schema_computes_as_a_statement_does() {
             "SELECT * FROM v",
             "30.30",
         ),
+        (
+            "CREATE VIEW total AS SELECT total * 3 FROM revenue; CREATE VIEW revenue AS SELECT sum(amount) + 0.1 AS total FROM lines",
+            "SELECT * FROM total",
+            "27.30",
+        ),
+        (
+            "CREATE TABLE t ('p' [decimal] /* eur */ (5, 2) CONSTRAINT positive CHECK (p > 0), CHECK (p <> 7))",
+            "INSERT INTO t VALUES (1); INSERT INTO t VALUES (7)",
+            "CHECK constraint failed: p <> 7",
+        ),
+        (
+            "ALTER TABLE lines ADD a NUMERIC DEFAULT (-1.50); ALTER TABLE lines ADD b NUMERIC DEFAULT +1.10;
+             ALTER TABLE lines ADD c NUMERIC(3, 1) DEFAULT FALSE",
+            "SELECT DISTINCT a, b, c FROM lines",
+            "-1.50,1.10,0.0",
+        ),
+        (
+            "CREATE TABLE history AS SELECT * FROM lines WHERE 0; CREATE INDEX i ON history (n); CREATE VIEW v AS SELECT -amount FROM history INDEXED BY i ORDER BY n;
+             CREATE TRIGGER g AFTER UPDATE ON lines BEGIN INSERT INTO history SELECT * FROM lines WHERE id = new.id; END; SELECT 1;
+             ALTER TABLE lines DROP rate; ALTER TABLE history DROP rate; ALTER TABLE history RENAME TO past",
+            "UPDATE lines SET amount = amount * 3 WHERE id = 1; SELECT * FROM v",
+            "-30.30",
+        ),
+        (
+            "CREATE TABLE t (x NUMERIC); CREATE TRIGGER g AFTER INSERT ON lines BEGIN INSERT INTO t VALUES (new.amount) ON CONFLICT (coalesce(x, 0)) DO NOTHING; END;
+             SELECT 1; CREATE UNIQUE INDEX i ON t (coalesce(x, 0))",
+            "INSERT INTO lines (amount) VALUES (1.0), (1.00); SELECT * FROM t",
+            "1.0",
+        ),
     ] {
         assert_eq!(rows(&migrated(&[LEDGER, migration]), statements), expected, "{migration}");
     }
@@ -157,7 +187,7 @@ fn refusal_names_the_file_the_line_the_object_and_the_expression() {
         ),
         (
             "CREATE TABLE t (\na NUMERIC(2, 3))",
-            "in line 900, in the table t, NUMERIC(2, 3) needs a precision",
+            "in line 900, in the table t, NUMERIC(2, 3) is no type of amounts",
         ),
         (
             "CREATE INDEX i ON lines (\namount + who)",
@@ -176,6 +206,17 @@ fn refusal_names_the_file_the_line_the_object_and_the_expression() {
         (
             "CREATE VIEW v AS SELECT amount * 2, 'outrigger_' FROM lines",
             "the schema has the text outrigger_",
+        ),
+        ("CREATE TABLE t (a,\nb DECIMAL UNSIGNED)", "in line 900, in the table t, DECIMAL UNSIGNED is no type"),
+        ("CREATE TABLE t (a,\nb NUMERIC COLLATE NOCASE)", "Leave its COLLATE out"),
+        ("CREATE TABLE t (a,\nb SERIAL)", "in line 900, the type SERIAL"),
+        ("CREATE TABLE t (a,\nb CHECK (b ~ 'x'))", "x REGEXP 'pattern' for x ~ 'pattern' (line 900)"),
+        ("\nCREATE TEMP TABLE lines AS SELECT * FROM main.lines", "in line 900, a temporary lines hides another one"),
+        ("CREATE VIEW v AS SELECT\nCAST('Infinity' AS NUMERIC)", "in line 900, in the view v, 'Infinity' is no number"),
+        ("CREATE VIEW v AS SELECT date_trunc('day', who) FROM lines", "'start of month'"),
+        (
+            "CREATE VIEW v AS SELECT amount, round(n * 0.105, 2) AS fee FROM lines;\nUPDATE lines SET amount = (SELECT amount + fee FROM v)",
+            "in line 900, fee meets an amount, but is computed with floats in a view",
         ),
     ] {
         let outcome = checked().migrate(&[LEDGER, &format!("{blank}{migration}")]);
@@ -277,7 +318,7 @@ fn comparison_uses_the_index_of_an_amount_also_through_a_view() {
 fn copy_runs_what_the_leader_has_logged() {
     let second = "CREATE VIEW v AS SELECT sum(amount) FROM lines; CREATE TABLE t AS SELECT * FROM v; ALTER TABLE lines RENAME amount TO net";
     let leader = checked();
-    let listed = serde_json::json!({"migrations": [{"name": "m1", "sql": LEDGER}, {"name": "m2", "sql": second}]});
+    let listed = json!({"migrations": [{"name": "m1", "sql": LEDGER}, {"name": "m2", "sql": second}]});
     let declaration = Declaration::read(None, &listed).unwrap();
     let ran = run_pending(&leader.tables.sql, &declaration, CheckedMigrations::All).unwrap();
 
@@ -313,13 +354,13 @@ fn old_schema_keeps_its_answers_until_the_printed_migration_has_run() {
     let answers = "SELECT group_concat(fee), (SELECT * FROM hidden), (SELECT * FROM doubled), (SELECT * FROM right) FROM fees";
     let mut node = with_old_schema();
     let before = schema(&node);
-    let other = "ALTER TABLE fees ADD note TEXT; ALTER TABLE fees DROP note; SELECT 1";
+    let other = "ALTER TABLE fees ADD note TEXT; ALTER TABLE fees DROP note; ALTER TABLE fees ADD tip NUMERIC DEFAULT 0.5";
     assert_eq!(node.migrate(&[OLD, other]), "ok");
-    assert_eq!(schema(&node), before);
+    assert_eq!(schema(&node).replace(", tip DECIMAL_TEXT COLLATE decimal DEFAULT '0.5'", ""), before);
     assert_eq!(rows(&node, answers), "0.1,0.35,0.30000000000000004,0.6000000000000001,0.30");
 
     let sql = &node.tables.sql;
-    let warning = Inexact::warning(&Inexact::all(sql).unwrap()).unwrap();
+    let warning = Inexact::warning(sql).unwrap().unwrap();
     assert!(warning.contains("created the view hidden, the table fees, where"), "{warning}");
     let objection = floats::Before::of(sql).unwrap().report(sql).unwrap().objection;
     let [_, repair, counts] = objection.split("\n\n").collect::<Vec<_>>()[..] else {
@@ -339,6 +380,34 @@ fn old_schema_keeps_its_answers_until_the_printed_migration_has_run() {
     );
 
     assert_eq!(rows(&migrated(&[OLD]), answers), "0.11,0.35,0.30,0.60,0.30");
+}
+
+#[test]
+fn new_copy_starts_with_migrations_that_work_only_as_written_or_only_rewritten() {
+    let old = "CREATE TABLE g (a TEXT COLLATE decimal DEFAULT '')";
+    let new = "CREATE TABLE k (a NUMERIC) STRICT";
+    let start = |checked_migrations, all: &[&str]| {
+        let listed: Vec<_> = (1..).zip(all).map(|(n, sql)| json!({"name": format!("m{n}"), "sql": sql})).collect();
+        let declaration = Declaration::read(None, &json!({ "migrations": listed })).unwrap();
+        let outcome = Node::new(checked_migrations, level::KNOWN).tables.serve(declaration.into());
+        outcome.map_or_else(|error| error.to_string(), |_| "ok".to_owned())
+    };
+
+    for checked_migrations in [CheckedMigrations::ByLevel, CheckedMigrations::After(3)] {
+        assert_eq!(start(checked_migrations, &["SELECT 1", old, new]), "ok");
+        let outcome = start(checked_migrations, &["SELECT 1", old, new, "UPDATE k SET a = sqrt(a) + b"]);
+        assert!(outcome.contains("m4 fails: no such column: b"), "{outcome}");
+    }
+}
+
+#[test]
+fn numeric_column_of_an_earlier_release_is_named() {
+    let node = migrated(&[LEDGER, "-- outrigger: has run m1"]);
+    let warning = Inexact::warning(&node.tables.sql).unwrap().unwrap();
+    assert!(warning.starts_with("the type NUMERIC of lines.amount is that of an earlier release"), "{warning}");
+
+    let outcome = checked().migrate(&[LEDGER, "CREATE VIEW v AS SELECT sqrt(amount) FROM lines"]);
+    assert!(outcome.contains("is refused") && !outcome.contains("has run"), "{outcome}");
 }
 
 #[test]

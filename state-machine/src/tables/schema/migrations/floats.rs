@@ -9,7 +9,7 @@ use rusqlite::Result;
 
 use super::authored::{Authored, Object};
 use super::losses::rows_in_words;
-use crate::tables::sql::amounts::{Catalog, Definition, ObjectKind};
+use crate::tables::sql::amounts::{Catalog, Definition, ObjectKind, has_part, numeric_columns};
 use crate::tables::sql::{Failure, Mode, Sql, has_word, quoted};
 
 /// Something of the schema that computes an amount with floats.
@@ -32,26 +32,44 @@ impl Inexact {
         // A table comes last, because the catalog then knows less about its columns.
         objects.sort_by_key(|object| object.kind == ObjectKind::Table);
 
+        // A table can be rewritten in part, if it has got a column since.
+        objects.retain(|object| object.kind == ObjectKind::Table || !authored.is_rewritten(object));
+
         let mut found = Vec::new();
-        for object in objects.into_iter().filter(|object| !authored.is_rewritten(object)) {
-            if catalog.concerns(sql, &object.stored)? {
-                let exact = catalog.rewrite(&object.stored)?;
-                found.extend(exact.replaces_floats.then_some(Self { object, exact }));
+        for object in objects {
+            let written = authored.text_of(&object.stored);
+            if catalog.concerns(sql, written)? {
+                let exact = catalog.rewrite(written)?;
+                if exact.floats.iter().any(|part| has_part(&object.stored, part)) {
+                    found.push(Self { object, exact });
+                }
             }
         }
         Ok(found)
     }
 
-    /// Returns a sentence for `status`, unless there is nothing to say.
-    pub(crate) fn warning(all: &[Self]) -> Option<String> {
-        let names: Vec<_> = all.iter().map(Self::to_string).collect();
-        (!all.is_empty()).then(|| {
+    /// Returns the sentences for `status`, unless there is nothing to say.
+    pub(crate) fn warning(sql: &Sql) -> Result<Option<String>> {
+        let inexact: Vec<_> = Self::all(sql)?.iter().map(Self::to_string).collect();
+        let mut columns = Vec::new();
+        for Object { name, stored, .. } in Object::all(sql)? {
+            columns.extend(numeric_columns(&stored).iter().map(|column| format!("{name}.{column}")));
+        }
+
+        let of_objects = (!inexact.is_empty()).then(|| {
             format!(
                 "an earlier release has created {}, where SQLite computes an amount with floats. \
-                 The next version with a migration must create that again, and its dry run prints the SQL",
-                names.join(", ")
+                 The next version with a migration must create that again, and its dry run prints the SQL.",
+                inexact.join(", ")
             )
-        })
+        });
+        let of_columns = (!columns.is_empty()).then(|| {
+            format!(
+                "the type NUMERIC of {} is that of an earlier release, and keeps floats until a migration rebuilds the table.",
+                columns.join(", ")
+            )
+        });
+        Ok(of_objects.into_iter().chain(of_columns).reduce(|first, second| first + " Also, " + &second))
     }
 
     /// Returns a sentence for each of its values that would change if it were exact, such as `12 values of fees.amount`.
@@ -100,6 +118,11 @@ impl Inexact {
         };
 
         let mut script = String::new();
+        for Self { object, exact } in all {
+            if let Some(refusal) = &exact.refusal {
+                script.extend(["-- First correct ", &object.name, ": ", &refusal.text, "\n"]);
+            }
+        }
         for Self { object, .. } in all.iter().filter(|it| !comes_with_table(&it.object)) {
             if object.kind == ObjectKind::Table {
                 script += &rebuild(sql, object, &create(object))?;

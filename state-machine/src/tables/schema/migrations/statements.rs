@@ -4,7 +4,7 @@ use rusqlite::Batch;
 use rusqlite::config::DbConfig;
 use rusqlite::fallible_iterator::FallibleIterator;
 
-use super::exact::{self, Rewriter, Unwritten};
+use super::exact::{Rewriter, Unwritten};
 use super::losses::Losses;
 use super::{Stop, foreign, refusal, stop};
 use crate::machine::MachineError;
@@ -40,6 +40,8 @@ struct Running<'a> {
     losses: Option<&'a mut Losses>,
     /// In which the author's present statement begins.
     line: usize,
+    /// How many lines below that SQLite has found a mistake.
+    lines_to_error: usize,
     /// Whether SQLite has accepted the present statement.
     has_begun: bool,
     /// The rows that it has changed.
@@ -57,7 +59,7 @@ pub(super) fn run(
         losses.begin_migration(sql, name, text)?;
     }
     let mut running =
-        Running { sql, name, is_checked, losses, line: first_line, has_begun: false, changes: 0 };
+        Running { sql, name, is_checked, losses, line: first_line, lines_to_error: 0, has_begun: false, changes: 0 };
     sql.set_counters(Counters::default());
 
     let mut exact = ExactMigration::default();
@@ -111,6 +113,13 @@ pub(super) fn drop_temporary(sql: &Sql) -> rusqlite::Result<()> {
     })
 }
 
+/// Returns how many lines of its statement come before the word at which SQLite has stopped.
+fn lines_before(error: &rusqlite::Error) -> usize {
+    let rusqlite::Error::SqlInputError { sql, offset, .. } = error else { return 0 };
+    let before = usize::try_from(*offset).ok().and_then(|end| sql.get(..end));
+    before.map_or(0, |before| before.matches('\n').count())
+}
+
 impl Running<'_> {
     /// Runs a statement in its exact form. Returns all that has run for it, if that is not the statement itself.
     fn exactly(
@@ -118,31 +127,35 @@ impl Running<'_> {
         rewriter: &mut Rewriter<'_>,
         statement: &str,
     ) -> Result<Option<String>, Stop> {
-        let name = self.name;
-        let refuse = |why| match why {
-            Unwritten::Refused(reason) => Stop::Other(refusal(name, &reason)),
-            Unwritten::Machine(error) => error.into(),
-        };
-        let refresh = if exact::uses_code(statement) {
-            rewriter.refresh().map_err(refuse)?
-        } else {
-            String::new()
-        };
+        let refresh = rewriter.before(statement).map_err(|why| self.refusal(rewriter, why))?;
         self.may_rewrite(!refresh.is_empty())?;
         // The author has dropped none of these views and triggers.
         let losses = self.losses.take();
         self.script(&refresh)?;
         self.losses = losses;
 
-        let planned = rewriter.plan(statement, self.line).map_err(refuse)?;
+        let planned = rewriter.plan(statement, self.line).map_err(|why| self.refusal(rewriter, why))?;
         self.may_rewrite(planned.script.is_some())?;
         let text = planned.script.as_deref().unwrap_or(statement);
         self.script(text)?;
         let noted = self.sql.guarded(Mode::Node, |_| rewriter.note(statement, &planned));
-        noted.map_err(|why| stop(name, &self.place(), why, false))?;
+        noted.map_err(|why| stop(self.name, &self.place(), why, false))?;
+        rewriter.check_temporary(statement, self.line).map_err(|why| self.refusal(rewriter, why))?;
 
         let is_changed = !refresh.is_empty() || planned.script.is_some();
         Ok(is_changed.then(|| refresh + text))
+    }
+
+    fn refusal(&self, rewriter: &Rewriter<'_>, why: Unwritten) -> Stop {
+        let name = self.name;
+        match why {
+            // The usual hint would let all migrations up to this one run as they are written, with floats.
+            Unwritten::Refused(reason) if rewriter.has_exact_types => {
+                Stop::Other(MachineError::Program(format!("the migration {name} is refused: {reason}")))
+            }
+            Unwritten::Refused(reason) => Stop::Other(refusal(name, &reason)),
+            Unwritten::Machine(error) => error.into(),
+        }
     }
 
     /// A node of 0.1.22 would run the author's text, and its copy would differ.
@@ -155,7 +168,7 @@ impl Running<'_> {
     }
 
     fn place(&self) -> String {
-        format!(" (line {})", self.line)
+        format!(" (line {})", self.line + self.lines_to_error)
     }
 
     /// Runs the statements that stand for one of the author.
@@ -239,7 +252,10 @@ impl Running<'_> {
         }
         self.sql.guarded(Mode::Migration, |db| {
             let mut batch = Batch::new(db, text);
-            while let Some(mut statement) = batch.next()? {
+            self.lines_to_error = 0;
+            while let Some(mut statement) =
+                batch.next().inspect_err(|error| self.lines_to_error = lines_before(error))?
+            {
                 if self.is_checked && statement.parameter_count() > 0 && !statement.readonly() {
                     return Ok(Ok(true));
                 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rusqlite::Result;
 
 use crate::tables::sql::tokens::code;
-use crate::tables::sql::{Failure, Migration, Mode, Sql, quoted};
+use crate::tables::sql::{Failure, Migration, Mode, Sql, advice, quoted};
 
 /// A use of a view or a table that fails.
 pub(super) struct Unusable {
@@ -122,7 +122,13 @@ fn error_of(sql: &Sql, mode: Mode, statement: &str) -> Result<Option<String>> {
     sql.guard().touched.clear();
     match outcome {
         Ok(()) | Err(Failure::TimeIsOver) => Ok(None),
-        Err(Failure::Rejected { detail, .. }) => Ok(Some(detail)),
+        Err(Failure::Rejected { mut detail, .. }) => {
+            // The statement that has the call is in some view or trigger.
+            if let Some(call) = detail.strip_prefix("no such function: ").map(|name| format!("{name}(")) {
+                advice::add(&mut detail, &call);
+            }
+            Ok(Some(detail))
+        }
         Err(Failure::Machine(error)) => Err(error),
     }
 }

@@ -170,21 +170,27 @@ pub(crate) fn makes_amounts(statement: &str) -> bool {
 impl Catalog {
     pub(crate) fn of(sql: &Sql) -> rusqlite::Result<Self> {
         let mut catalog = Self::default();
+        catalog.add(sql, None).map(|()| catalog)
+    }
+
+    /// Takes the present definition of the table or the view with this name, or those of all.
+    pub(crate) fn add(&mut self, sql: &Sql, name: Option<&str>) -> rusqlite::Result<()> {
         // A temporary table of a migration comes last, because it hides another one with its name.
         let mut select = sql.own(
-            "SELECT lower(tbl_name), type, sql FROM main.sqlite_schema WHERE type <> 'trigger' AND sql NOT NULL \
-             UNION ALL SELECT lower(tbl_name), type, sql FROM sqlite_temp_schema WHERE type <> 'trigger' AND sql NOT NULL",
+            "SELECT * FROM (SELECT lower(tbl_name) AS name, type, sql FROM main.sqlite_schema \
+             UNION ALL SELECT lower(tbl_name), type, sql FROM sqlite_temp_schema) \
+             WHERE type <> 'trigger' AND sql NOT NULL AND name = coalesce(lower(?), name)",
         )?;
-        for row in select.query_map([], |row| row.try_into())? {
+        for row in select.query_map([name], |row| row.try_into())? {
             let (name, kind, definition): (String, String, String) = row?;
             if kind != "index" {
-                catalog.has_amounts |= names_decimal(&definition);
-                catalog.unread.insert(name, (kind == "view", definition));
+                self.has_amounts |= names_decimal(&definition);
+                self.unread.insert(name, (kind == "view", definition));
             } else if definition.starts_with("CREATE UNIQUE") && definition.contains(REWRITTEN) {
-                catalog.with_rewritten_key.insert(name);
+                self.with_rewritten_key.insert(name);
             }
         }
-        Ok(catalog)
+        Ok(())
     }
 
     /// Takes a table or a view that SQLite does not have in this form yet.

@@ -3,8 +3,8 @@
 use std::fmt::Write;
 use std::ops::Range;
 
-use super::catalog::{Catalog, Column, NUMERIC, REWRITTEN, Table, makes_amounts, unquoted};
-use super::layout::{Clause, Head, LaidOutColumn, Layout, ObjectKind, Part};
+use super::catalog::{Catalog, Column, REWRITTEN, Table, makes_amounts, unquoted};
+use super::layout::{Clause, Layout, ObjectKind, Part};
 use super::reader::Role;
 use super::source::with_stack;
 use super::value::{Affinity, Kind};
@@ -14,10 +14,7 @@ use crate::tables::sql::{Sql, quoted};
 
 /// Before an expression, so that the library can parse it.
 const SELECT: &str = "SELECT ";
-const NO_TEXTS: [&str; 6] =
-    ["NULL", "TRUE", "FALSE", "CURRENT_TIME", "CURRENT_DATE", "CURRENT_TIMESTAMP"];
-/// As in PostgreSQL.
-const MAX_PRECISION: u32 = 1_000;
+const NO_TEXTS: [&str; 4] = ["NULL", "CURRENT_TIME", "CURRENT_DATE", "CURRENT_TIMESTAMP"];
 
 /// What the rules make of a statement of a migration.
 #[derive(Default)]
@@ -25,18 +22,18 @@ pub(crate) struct Definition {
     /// `None` if the statement is right as it is. It can have several statements.
     pub(crate) text: Option<String>,
     pub(crate) refusal: Option<Refusal>,
-    /// Whether SQLite would compute an amount with floats if it ran the statement as it is written.
-    pub(crate) replaces_floats: bool,
+    /// The parts of a definition in which SQLite would compute an amount with floats, if it ran them as they are written.
+    pub(crate) floats: Vec<String>,
     /// The new expression of each generated column that changes, after its name. Or the new query of a view.
     pub(crate) values: Vec<(Option<String>, String)>,
 }
 
 /// Replacements in a text, in any order.
 #[derive(Default)]
-struct Edits(Vec<(Range<usize>, String)>);
+pub(super) struct Edits(pub(super) Vec<(Range<usize>, String)>);
 
 impl Edits {
-    fn apply(mut self, text: &str) -> Option<String> {
+    pub(super) fn apply(mut self, text: &str) -> Option<String> {
         self.0.sort_by_key(|(span, _)| (span.start, span.end));
         self.0.first()?;
 
@@ -50,63 +47,6 @@ impl Edits {
     }
 }
 
-/// Gives each column of the type `NUMERIC` the type of amounts. Returns `None` if the statement has no such column.
-///
-/// The result counts as the author's text, because SQLite must be able to run that text, and refuses `NUMERIC` in a `STRICT` table.
-pub(crate) fn with_exact_types(sql: &Sql, statement: &str) -> Result<Option<String>, Refusal> {
-    let Some(layout) = makes_amounts(statement).then(|| Layout::of(statement)).flatten() else {
-        return Ok(None);
-    };
-    let is_strict = layout.is_strict || statement_alters_strict_table(sql, statement, &layout.head);
-
-    let mut edits = Edits::default();
-    for LaidOutColumn { span, name, declared_type, .. } in &layout.columns {
-        let written = &statement[declared_type.clone()];
-        let (word, size) = written.split_once('(').map_or((written, None), |(a, b)| (a, Some(b)));
-        if !NUMERIC.iter().any(|numeric| word.trim().eq_ignore_ascii_case(numeric)) {
-            continue;
-        }
-        let size = size.map(|size| {
-            precision_and_scale(size).ok_or_else(|| Refusal {
-                at: declared_type.start,
-                text: format!("{written} needs a precision of 1 to {MAX_PRECISION}, and a scale of 0 to that precision"),
-            })
-        });
-
-        let new_type = match size.transpose()? {
-            None if is_strict => "TEXT".to_owned(),
-            None => "DECIMAL_TEXT".to_owned(),
-            Some((precision, scale)) => {
-                let name = &statement[name.clone()];
-                let limit = format!("1e{}", precision - scale);
-                let check = format!(" CHECK ({name} > '-{limit}' AND {name} < '{limit}')");
-                edits.0.push((span.end..span.end, check));
-
-                let sized = format!("DECIMAL_TEXT({precision}, {scale})");
-                if is_strict { format!("TEXT /* {sized} */") } else { sized }
-            }
-        };
-        edits.0.push((declared_type.clone(), new_type + " COLLATE decimal"));
-    }
-    Ok(edits.apply(statement))
-}
-
-fn statement_alters_strict_table(sql: &Sql, statement: &str, head: &Head) -> bool {
-    let select = "SELECT 1 FROM pragma_table_list(?) WHERE strict";
-    // After an error, SQLite refuses the type, or fails again.
-    tokens::begins(statement, &["ALTER"])
-        && sql.own(select).and_then(|mut select| select.exists([&head.name])).unwrap_or(false)
-}
-
-/// Takes what follows the bracket of `NUMERIC(12, 2)`.
-fn precision_and_scale(size: &str) -> Option<(u32, u32)> {
-    let size = size.strip_suffix(')')?;
-    let (precision, scale) = size.split_once(',').unwrap_or((size, "0"));
-    let precision: u32 = precision.trim().parse().ok()?;
-    let scale = scale.trim().parse().ok()?;
-    ((1..=MAX_PRECISION).contains(&precision) && scale <= precision).then_some((precision, scale))
-}
-
 /// Returns a default as an expression. SQLite takes a bare name there for a text.
 fn default_expression(written: &str) -> String {
     let is_name = |token: &tokens::Token<'_>| {
@@ -115,6 +55,7 @@ fn default_expression(written: &str) -> String {
             && !written.starts_with(|first: char| first.is_ascii_digit() || first == '\'')
     };
     match whole_tokens(written).next().filter(is_name) {
+        Some(name) if name.is(&["TRUE", "FALSE"]) => u8::from(name.is(&["TRUE"])).to_string(),
         Some(name) => format!("'{}'", unquoted(name.text).replace('\'', "''")),
         None => written.to_owned(),
     }
@@ -160,9 +101,9 @@ impl Catalog {
     pub(crate) fn rewrite(&mut self, statement: &str) -> rusqlite::Result<Definition> {
         let rewritten = with_stack(self.is_shallow(statement), || {
             if is_of_rows(statement) {
-                let Rewritten { text, refusal, replaces_floats, .. } =
+                let Rewritten { text, refusal, .. } =
                     Rewritten::of(statement, self, &[], &Role::Statement);
-                Some(Definition { text, refusal, replaces_floats, values: Vec::new() })
+                Some(Definition { text, refusal, ..Definition::default() })
             } else if tokens::begins(statement, &["CREATE", "ALTER"]) {
                 Layout::of(statement).map(|layout| self.definition(statement, &layout))
             } else {
@@ -189,7 +130,7 @@ impl Catalog {
         let mut edits = Edits::default();
         for part in parts {
             let rewritten = self.part(statement, part);
-            definition.replaces_floats |= rewritten.replaces_floats;
+            definition.floats.extend(rewritten.replaces_floats.then(|| statement[part.span.clone()].to_owned()));
             definition.refusal = definition.refusal.or(rewritten.refusal);
 
             let has_amounts = rewritten.columns.iter().any(|column| column.of.is_amount());
@@ -248,13 +189,15 @@ impl Catalog {
     }
 }
 
+/// SQLite's error shows the text of a check unless it has a name. A name also holds for the following checks, so each gets its own.
+pub(super) fn name_of_check(statement: &str, part: &Part) -> Option<(Range<usize>, String)> {
+    let Clause::UnnamedCheck(at) = part.clause else { return None };
+    Some((at..at, format!("CONSTRAINT {} ", quoted(&statement[part.span.clone()]))))
+}
+
 /// Returns what a changed definition needs besides its new expressions.
 fn marks(statement: &str, layout: &Layout) -> Vec<(Range<usize>, String)> {
-    // SQLite's error shows the text of a check unless it has a name. A name also holds for the following checks, so each gets its own.
-    let named = layout.parts.iter().filter_map(|part| {
-        let Clause::UnnamedCheck(at) = part.clause else { return None };
-        Some((at..at, format!("CONSTRAINT {} ", quoted(&statement[part.span.clone()]))))
-    });
+    let named = layout.parts.iter().filter_map(|part| name_of_check(statement, part));
     let end = layout.head.span.end;
     let of_index =
         (layout.head.kind == ObjectKind::Index).then(|| (end..end, format!(" {REWRITTEN}")));

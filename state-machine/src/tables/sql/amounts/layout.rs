@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use super::catalog::{Column, scale_of, unquoted};
+use super::catalog::{Column, NUMERIC, scale_of, unquoted};
 use super::reader::Role;
 use crate::tables::sql::tokens::{Token, bracketed, whole_tokens};
 
@@ -44,6 +44,11 @@ impl ObjectKind {
         Self::ALL.into_iter().find(|kind| word.eq_ignore_ascii_case(kind.word()))
     }
 
+    /// Whether it has no rows of its own.
+    pub(crate) fn is_code(self) -> bool {
+        matches!(self, Self::View | Self::Trigger)
+    }
+
     pub(crate) fn word(self) -> &'static str {
         ["table", "index", "view", "trigger"][self as usize]
     }
@@ -70,19 +75,23 @@ impl Head {
         }
         Some(Self { kind, name: unquoted(name.text), span: name.at..name.end() })
     }
-
-    /// Whether it is about a view or a trigger.
-    pub(crate) fn is_code(&self) -> bool {
-        matches!(self.kind, ObjectKind::View | ObjectKind::Trigger)
-    }
 }
 
 pub(super) struct LaidOutColumn {
     pub(super) column: Column,
     /// From its name to its last constraint.
     pub(super) span: Range<usize>,
-    pub(super) name: Range<usize>,
+    /// The name of its collation, or nothing.
+    pub(super) collation: String,
     pub(super) declared_type: Range<usize>,
+}
+
+impl LaidOutColumn {
+    /// Whether its type begins with one of [`NUMERIC`].
+    pub(super) fn is_numeric(&self, definition: &str) -> bool {
+        let first = whole_tokens(&definition[self.declared_type.clone()]).next();
+        first.is_some_and(|word| NUMERIC.iter().any(|name| unquoted(word.text).eq_ignore_ascii_case(name)))
+    }
 }
 
 /// What stands before the text of a part.
@@ -117,6 +126,19 @@ pub(crate) fn amounts_in(definition: &str) -> Vec<(String, Option<u32>)> {
     let columns = all.into_iter().map(|laid_out| laid_out.column);
     let amounts = columns.filter(|column| column.of.is_amount() && !column.of.has_words);
     amounts.map(|column| (column.name, column.scale)).collect()
+}
+
+/// Returns the names of the columns that a table has stored with the type `NUMERIC`, in which SQLite keeps floats.
+pub(crate) fn numeric_columns(definition: &str) -> Vec<String> {
+    let all = Layout::of(definition).map_or_default(|layout| layout.columns);
+    let numeric = all.into_iter().filter(|laid_out| laid_out.is_numeric(definition));
+    numeric.map(|laid_out| laid_out.column.name).collect()
+}
+
+/// Whether a definition has this expression, query or statement as one of its parts.
+pub(crate) fn has_part(definition: &str, part: &str) -> bool {
+    let parts = Layout::of(definition).map_or_default(|layout| layout.parts);
+    parts.into_iter().any(|own| definition[own.span] == *part)
 }
 
 fn span_of(tokens: &[Token<'_>]) -> Option<Range<usize>> {
@@ -235,7 +257,7 @@ impl Layout {
             column.scale = scale_of(comment.split_once(" */")?.0);
         }
         let span = span_of(tokens)?;
-        self.columns.push(LaidOutColumn { column, span, name: name.at..name.end(), declared_type });
+        self.columns.push(LaidOutColumn { column, span, collation, declared_type });
         Some(())
     }
 

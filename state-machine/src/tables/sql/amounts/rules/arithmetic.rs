@@ -65,7 +65,8 @@ const OF_FLOATS: [&str; 9] =
     ["julianday", "percent_rank", "cume_dist", "pi", "exp", "ln", "log", "log2", "log10"];
 /// A program would take their results for amounts.
 const INEXACT: [&str; 4] = ["total", "pow", "power", "sqrt"];
-pub(super) const UNCERTAIN: &str = "has no certain type. Write CAST(… AS NUMERIC) or CAST(… AS INTEGER) around each value that needs one";
+const OF_VIEW: &str = "is computed with floats in a view. Write CAST(… AS NUMERIC) around one of its numbers in that view";
+const UNCERTAIN: &str = "has no certain type. Write CAST(… AS NUMERIC) or CAST(… AS INTEGER) around each value that needs one";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sign {
@@ -138,6 +139,11 @@ impl Call {
     }
 }
 
+/// For a value that has no exact form. A cast around the column of a view would keep what the floats have lost.
+pub(super) fn why_uncertain(value: &Value) -> &'static str {
+    if value.of.kind == Kind::Fraction && value.of.shape == Shape::Column { OF_VIEW } else { UNCERTAIN }
+}
+
 fn sorted(sql: &str) -> String {
     format!("(CAST({sql} AS TEXT) COLLATE decimal)")
 }
@@ -186,7 +192,7 @@ impl Rules {
                 if let Some(sql) = self.exact(value) {
                     return sql;
                 }
-                UNCERTAIN
+                why_uncertain(value)
             }
         };
         self.refuse(&value.written, format!("meets an amount, but {advice}"));

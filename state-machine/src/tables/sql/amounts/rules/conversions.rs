@@ -1,7 +1,7 @@
 //! Casts, collations, and the values that a statement stores.
 
 use super::Rules;
-use super::arithmetic::UNCERTAIN;
+use super::arithmetic::why_uncertain;
 use crate::tables::sql::amounts::catalog::{Column, NUMERIC, declared, unquoted};
 use crate::tables::sql::amounts::value::{
     Affinity, Collation, Exact, Kind, Order, Origin, Shape, ToInteger, Type, Value, order_of_texts,
@@ -21,7 +21,7 @@ fn digits_of(value: &Value) -> Option<String> {
     if is_literal && value.of.kind == Kind::Digits {
         Some(unquoted(&value.sql))
     } else {
-        (is_literal && value.of.kind.is_number()).then(|| value.sql.replace('_', ""))
+        (is_literal && value.of.kind.is_number()).then(|| value.sql.replace(['_', '(', ')'], ""))
     }
 }
 
@@ -82,6 +82,11 @@ impl Rules {
         if !self.is_exact() {
             written.of.kind = if value.of.is_amount() { Kind::Float } else { Kind::Fraction };
             return written;
+        }
+
+        if value.of.kind == Kind::Text && value.of.shape == Shape::Literal {
+            let why = "is no number such as 12.50. For an open end, write NULL, which least and greatest pass over";
+            self.refuse(&value.written, why.to_owned());
         }
 
         let mut sql = self.as_amount(value);
@@ -145,7 +150,7 @@ impl Rules {
             let why = if value.of.kind == Kind::GivenFloat {
                 "computes with a float. Pass a Decimal, or in TypeScript a string such as '12.50'"
             } else {
-                UNCERTAIN
+                why_uncertain(value)
             };
             self.findings.replaces_floats = true;
             self.refuse(&value.written, format!("is stored in the amount {place}, but {why}"));
