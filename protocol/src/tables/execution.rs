@@ -148,6 +148,8 @@ pub enum Cause {
     Time = 1,
     /// The migrations of this version fail. They are SQL, so they would fail on each node.
     Migrations = 2,
+    /// The migrations need a higher level. The leader waits for that, so no log has this cause.
+    Level = 3,
 }
 
 /// The writes of the entries that follow the last applied one.

@@ -338,13 +338,9 @@ class Table:
 
     def is_part_of_type(self, it: Clause) -> bool:
         """Whether this is the check that the node adds to a `NUMERIC(12, 2)`."""
-        found = _AMOUNT.match(self.columns[it.owner].type) if it.owner else None
-        if not it.owner or not found or not found["size"] or it.has_comment or it.name:
-            return False
-        name = self.columns[it.owner].spelling
-        limit = f"1e{int(found['precision']) - int(found['scale'] or 0)}"
-        check = clause(f"CHECK ({name} > '-{limit}' AND {name} < '{limit}')", it.owner)
-        return (it.kind, it.value.exact) == (check.kind, check.value.exact)
+        return bool(
+            it.owner and re.match(r'CONSTRAINT ".* fits NUMERIC\(\d+, \d+\)" CHECK', it.text)
+        )
 
     @property
     def has_counter(self) -> bool:

@@ -116,7 +116,7 @@ impl Controllers {
         timers::set_time_back(view, &mut actions);
         self.tell_commit_index(view, &mut actions);
         self.proposer.select(view, &mut actions.propose);
-        // The first migrations may need the next level. Below it they fail, and are tried again only after a pause.
+        // The first commands of a new cluster are to have the same rules as all later ones.
         if self.awaits_begin && !self.level.is_rising(view) {
             begin::run(view, &mut actions);
         }

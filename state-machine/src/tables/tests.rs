@@ -167,7 +167,9 @@ impl Node {
             entries = &entries[usize::try_from(count).unwrap()..];
 
             match ran.aborted_run {
-                Some(aborted_run) if aborted_run.cause() == Cause::Migrations => {
+                Some(aborted_run)
+                    if matches!(aborted_run.cause(), Cause::Migrations | Cause::Level) =>
+                {
                     return Err(Fault::Migration {
                         entry: aborted_run.entry,
                         reason: aborted_run.reason,

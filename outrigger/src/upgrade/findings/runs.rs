@@ -77,7 +77,7 @@ impl Outcome {
                 }
             }
             Err(aborted_run) => {
-                let is_unmigrated = aborted_run.cause() == Cause::Migrations;
+                let is_unmigrated = matches!(aborted_run.cause(), Cause::Migrations | Cause::Level);
                 failed(aborted_run.reason, is_unmigrated)
             }
         }

@@ -37,7 +37,8 @@ impl DigestCommits {
         {
             return Some(reason);
         }
-        if let Some(why) = self.sessions.resolution().and_then(|it| it.unfit.as_ref()) {
+        let unfit = self.sessions.resolution().and_then(|it| it.unfit.as_ref());
+        if let Some(why) = unfit.or(self.execution.needs_level()) {
             return Some(format!("commands wait, because {why}").into()).filter(|_| !has_reason);
         }
         let timeouts = |since| self.now.saturating_sub(since) / self.health.timeout_ticks().max(1);

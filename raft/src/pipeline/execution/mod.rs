@@ -236,6 +236,11 @@ impl Execution {
         self.lacks_program.as_ref()
     }
 
+    /// Why the leader runs nothing before the level rises.
+    pub(super) fn needs_level(&self) -> Option<&String> {
+        self.runner.needs_level.as_ref()
+    }
+
     /// What an operator must do, if the tables have run without the edition.
     pub(super) fn not_admitted(&self) -> Option<&Arc<str>> {
         self.not_admitted.as_ref()

@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use protocol::client::log::name_of;
-use protocol::level::FLOOR;
+use protocol::level::{FLOOR, Level};
 use protocol::machine::MAX_PROGRAM_BATCH_COMMANDS;
 use protocol::machine::entries::{EntryBatchBuilder, EntryHeader};
 use protocol::tables::brakes::Pause;
@@ -23,7 +23,7 @@ use protocol::tables::execution::{Cause, EarlierBatch, PausedSince, Ran, RunRequ
 use super::queue::Queue;
 use crate::command::{Command, ResultPart};
 use crate::consensus::{Entry, Index, LogId, Payload, Term};
-use crate::session::Sessions;
+use crate::session::{Sessions, Switch};
 
 /// Size at which a batch is closed.
 const BATCH_BYTES: usize = 1 << 20;
@@ -70,6 +70,10 @@ pub(super) struct Runner {
     first: Index,
     /// The batches whose result entries the next batch may not have passed yet. Each one is an entry that waits in the queue.
     overlapping: VecDeque<EarlierBatch>,
+    /// The level and the version with which the newest batch has run.
+    terms: (Level, Option<Switch>),
+    /// Why no batch runs before one of these has changed.
+    pub(super) needs_level: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -83,6 +87,12 @@ enum State {
     Appending { seen: Index, payloads: VecDeque<Bytes> },
     /// The last part is at this index.
     Committing { at: Index, since: u64 },
+}
+
+impl Situation<'_> {
+    fn terms(&self) -> (Level, Option<Switch>) {
+        (self.sessions.level(), self.sessions.switches().newest())
+    }
 }
 
 fn may_run_early(sessions: &Sessions, entry: &Entry) -> bool {
@@ -133,8 +143,14 @@ impl Runner {
         // The nodes go back to the previous version. If a try succeeded meanwhile, that would meet a newer schema.
         let is_unfit =
             sessions.resolution()?.unfit.is_some() && sessions.switches().newest().is_some();
+        self.needs_level.take_if(|_| self.terms != situation.terms());
         let is_free = matches!(self.state, State::Idle) && now >= self.paused_until;
-        if is_unfit || !is_free || leads_in.is_none() || !situation.can_run {
+        if is_unfit
+            || self.needs_level.is_some()
+            || !is_free
+            || leads_in.is_none()
+            || !situation.can_run
+        {
             return None;
         }
         if let Some(committed) = queue.next_to_run() {
@@ -195,6 +211,7 @@ impl Runner {
             (ROUNDS * self.round * situation.tick_ms).clamp(MIN_BUDGET_MS, MAX_BUDGET_MS);
         self.state = State::Running { seen, early_in, function: function.unwrap_or_default() };
         self.first = first;
+        self.terms = situation.terms();
         self.overlapping.retain(|batch| batch.result_index > first.0);
         // Behind a long queue, the oldest batches say enough: they hold back the timers of all later ones, too.
         let overlapping = self.overlapping.iter().take(MAX_OVERLAPPING).copied().collect();
@@ -223,6 +240,13 @@ impl Runner {
         // Between two terms of this node, another leader may have replaced the entry.
         let is_outdated = self.term.is_none() || early_in.is_some() && early_in != self.term;
         if is_outdated || ran.runs.is_empty() && ran.aborted_run.is_none() {
+            self.state = State::Idle;
+            return;
+        }
+        // In the log, it would make the version unfit for good, although a new or restored cluster has the level a moment later.
+        if let Some(aborted_run) = ran.aborted_run.as_ref().filter(|it| it.cause() == Cause::Level)
+        {
+            self.needs_level = Some(aborted_run.reason.clone());
             self.state = State::Idle;
             return;
         }

@@ -123,7 +123,7 @@ impl Tables {
         self.sql.guard().enter((entry, time_ms), None, None);
         self.sql.guard().seed = seed(self.cluster, entry, time_ms, u64::MAX);
         let ran = migrations::run_pending(&self.sql, &self.declaration, self.checked_migrations);
-        ran.map(|_| Some(entry)).map_err(|error| unmigrated(entry, error))
+        ran.map(|_| Some(entry)).map_err(|error| unmigrated(entry, error.into()))
     }
 
     fn try_batch(

@@ -261,7 +261,12 @@ fn migrate(tables: &Tables, index: u64, time_ms: u64) -> Result<(), Stop> {
     let is_judged = tables.storage.is_scratch && tables.sql.semantics().rewrites_migrations;
     let floats = is_judged.then(|| floats::Before::of(&tables.sql)).transpose()?;
     let ran = migrations::run_pending(&tables.sql, &tables.declaration, tables.checked_migrations)
-        .map_err(|error| unmigrated(index, error))?;
+        .map_err(|stop| match stop {
+            migrations::Stop::Level(reason) => aborted_run(index, None, Cause::Level, &reason),
+            migrations::Stop::Rule(error)
+            | migrations::Stop::Rows(error)
+            | migrations::Stop::Other(error) => unmigrated(index, error),
+        })?;
     let floats = floats.map(|before| before.report(&tables.sql)).transpose()?;
 
     with_journal(&tables.sql, |Journal { writes, .. }| {

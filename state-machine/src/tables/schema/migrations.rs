@@ -121,17 +121,29 @@ pub(crate) struct Ran {
 }
 
 /// Why migrations have not run.
+#[derive(Debug)]
 pub(crate) enum Stop {
     /// A CHECK or a trigger refuses a row. It may do that both long before and long after its entry.
     Rule(MachineError),
     /// The cause is in the rows, so it may be the time.
     Rows(MachineError),
+    /// They can run once the cluster has a higher level.
+    Level(String),
     Other(MachineError),
 }
 
 impl From<Stop> for MachineError {
-    fn from((Stop::Rule(error) | Stop::Rows(error) | Stop::Other(error)): Stop) -> Self {
-        error
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Rule(error) | Stop::Rows(error) | Stop::Other(error) => error,
+            Stop::Level(reason) => Self::Program(reason),
+        }
+    }
+}
+
+impl From<MachineError> for Stop {
+    fn from(error: MachineError) -> Self {
+        Self::Other(error)
     }
 }
 
@@ -167,7 +179,7 @@ pub(crate) fn run_pending(
     sql: &Sql,
     declaration: &Declaration,
     checked_migrations: CheckedMigrations,
-) -> Result<Ran, MachineError> {
+) -> Result<Ran, Stop> {
     let is_new =
         checked_migrations == CheckedMigrations::ByLevel && sql.semantics().checks_migrations;
     let is_first = count_done(&sql.db).map_err(failure(DOING))? == 0;
@@ -182,7 +194,7 @@ pub(crate) fn run_pending(
     if sql.semantics().refuses_traps {
         pending.checked.iter().try_for_each(refuse_traps)?;
     }
-    Ok(pending.apply(Some(LIMIT))?)
+    pending.apply(Some(LIMIT))
 }
 
 /// Executes migrations that the leader has run, without their checks and without a time limit. The
@@ -198,8 +210,15 @@ pub(crate) fn run_again(
     as_written: usize,
 ) -> Result<(), MachineError> {
     let whole = count_whole(sql, migrations);
-    let pending =
-        Pending { sql, unchecked: migrations, checked: &[], whole, as_written, passed: Cell::new(0), switch: None };
+    let pending = Pending {
+        sql,
+        unchecked: migrations,
+        checked: &[],
+        whole,
+        as_written,
+        passed: Cell::new(0),
+        switch: None,
+    };
     Ok(pending.apply(None).map(drop)?)
 }
 
@@ -377,7 +396,9 @@ impl<'a> Pending<'a> {
         // An earlier release may have run a down section, on which later migrations rely.
         let has_down = |it: &Migration| running(&it.sql, false) != it.sql;
         if self.unchecked.iter().skip(self.whole).any(has_down)
-            && (Self { whole: self.unchecked.len(), passed: Cell::new(0), ..*self }).try_out(time_ms).is_ok()
+            && (Self { whole: self.unchecked.len(), passed: Cell::new(0), ..*self })
+                .try_out(time_ms)
+                .is_ok()
         {
             return Ok(());
         }
@@ -390,7 +411,7 @@ impl<'a> Pending<'a> {
                     self.try_as_cluster(0).map_err(|stop| MachineError::from(stop).to_string());
                 if long_ago == Err(error.to_string()) { Err(error) } else { Ok(()) }
             }
-            Stop::Rule(error) | Stop::Rows(error) | Stop::Other(error) => Err(error),
+            Stop::Rule(_) | Stop::Rows(_) | Stop::Level(_) | Stop::Other(_) => Err(stop.into()),
         }
     }
 
@@ -398,7 +419,8 @@ impl<'a> Pending<'a> {
     /// Only the log tells where that has changed. So all are rewritten, but those up to one that fails in that form.
     fn try_as_cluster(&self, time_ms: u64) -> Result<(), Stop> {
         let may_rewrite = self.sql.semantics().rewrites_migrations;
-        let mut as_written = if may_rewrite { self.whole.min(self.as_written) } else { self.as_written };
+        let mut as_written =
+            if may_rewrite { self.whole.min(self.as_written) } else { self.as_written };
         let mut earlier = None;
         loop {
             let attempt = Self { as_written, passed: Cell::new(0), ..*self };

@@ -122,14 +122,20 @@ impl Authored {
         let is_temporary = all.iter().any(|object| object.is_temporary && object.table == table);
         all.retain(|object| !object.is_temporary && !object.kind.is_code());
 
-        let is_affected = |object: &Object| self.is_rewritten(object) && names_in(&object.stored).contains(&table);
-        let mut tables: BTreeSet<_> = all.iter().filter(|it| is_affected(it)).map(|it| it.table.clone()).collect();
+        let is_affected = |object: &Object| {
+            self.is_rewritten(object) && names_in(&object.stored).contains(&table)
+        };
+        let mut tables: BTreeSet<_> =
+            all.iter().filter(|it| is_affected(it)).map(|it| it.table.clone()).collect();
         if is_temporary || tables.is_empty() && !is_rewritten {
             return Ok(Vec::new());
         }
 
         tables.insert(table.clone());
-        all.retain(|object| object.kind == ObjectKind::Table && tables.contains(&object.table) || is_affected(object));
+        all.retain(|object| {
+            object.kind == ObjectKind::Table && tables.contains(&object.table)
+                || is_affected(object)
+        });
         all.sort_by_key(|object| object.kind);
         Ok(all)
     }

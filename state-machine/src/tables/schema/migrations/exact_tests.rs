@@ -207,12 +207,24 @@ fn refusal_names_the_file_the_line_the_object_and_the_expression() {
             "CREATE VIEW v AS SELECT amount * 2, 'outrigger_' FROM lines",
             "the schema has the text outrigger_",
         ),
-        ("CREATE TABLE t (a,\nb DECIMAL UNSIGNED)", "in line 900, in the table t, DECIMAL UNSIGNED is no type"),
+        (
+            "CREATE TABLE t (a,\nb DECIMAL UNSIGNED)",
+            "in line 900, in the table t, DECIMAL UNSIGNED is no type",
+        ),
         ("CREATE TABLE t (a,\nb NUMERIC COLLATE NOCASE)", "Leave its COLLATE out"),
         ("CREATE TABLE t (a,\nb SERIAL)", "in line 900, the type SERIAL"),
-        ("CREATE TABLE t (a,\nb CHECK (b ~ 'x'))", "x REGEXP 'pattern' for x ~ 'pattern' (line 900)"),
-        ("\nCREATE TEMP TABLE lines AS SELECT * FROM main.lines", "in line 900, a temporary lines hides another one"),
-        ("CREATE VIEW v AS SELECT\nCAST('Infinity' AS NUMERIC)", "in line 900, in the view v, 'Infinity' is no number"),
+        (
+            "CREATE TABLE t (a,\nb CHECK (b ~ 'x'))",
+            "x REGEXP 'pattern' for x ~ 'pattern' (line 900)",
+        ),
+        (
+            "\nCREATE TEMP TABLE lines AS SELECT * FROM main.lines",
+            "in line 900, a temporary lines hides another one",
+        ),
+        (
+            "CREATE VIEW v AS SELECT\nCAST('Infinity' AS NUMERIC)",
+            "in line 900, in the view v, 'Infinity' is no number",
+        ),
         ("CREATE VIEW v AS SELECT date_trunc('day', who) FROM lines", "'start of month'"),
         (
             "CREATE VIEW v AS SELECT amount, round(n * 0.105, 2) AS fee FROM lines;\nUPDATE lines SET amount = (SELECT amount + fee FROM v)",
@@ -318,7 +330,8 @@ fn comparison_uses_the_index_of_an_amount_also_through_a_view() {
 fn copy_runs_what_the_leader_has_logged() {
     let second = "CREATE VIEW v AS SELECT sum(amount) FROM lines; CREATE TABLE t AS SELECT * FROM v; ALTER TABLE lines RENAME amount TO net";
     let leader = checked();
-    let listed = json!({"migrations": [{"name": "m1", "sql": LEDGER}, {"name": "m2", "sql": second}]});
+    let listed =
+        json!({"migrations": [{"name": "m1", "sql": LEDGER}, {"name": "m2", "sql": second}]});
     let declaration = Declaration::read(None, &listed).unwrap();
     let ran = run_pending(&leader.tables.sql, &declaration, CheckedMigrations::All).unwrap();
 
@@ -341,7 +354,7 @@ fn migration_that_has_to_be_rewritten_waits_for_level_15() {
 
     let outcome = node.migrate(&[plain, view]);
     assert!(
-        outcome.contains("m2 has to be rewritten") && outcome.contains("level 15"),
+        outcome.contains("m2 computes with amounts") && outcome.contains("level 15"),
         "{outcome}"
     );
     node.tables.level = level::KNOWN;
@@ -356,7 +369,10 @@ fn old_schema_keeps_its_answers_until_the_printed_migration_has_run() {
     let before = schema(&node);
     let other = "ALTER TABLE fees ADD note TEXT; ALTER TABLE fees DROP note; ALTER TABLE fees ADD tip NUMERIC DEFAULT 0.5";
     assert_eq!(node.migrate(&[OLD, other]), "ok");
-    assert_eq!(schema(&node).replace(", tip DECIMAL_TEXT COLLATE decimal DEFAULT '0.5'", ""), before);
+    assert_eq!(
+        schema(&node).replace(", tip DECIMAL_TEXT COLLATE decimal DEFAULT '0.5'", ""),
+        before
+    );
     assert_eq!(rows(&node, answers), "0.1,0.35,0.30000000000000004,0.6000000000000001,0.30");
 
     let sql = &node.tables.sql;
@@ -387,15 +403,17 @@ fn new_copy_starts_with_migrations_that_work_only_as_written_or_only_rewritten()
     let old = "CREATE TABLE g (a TEXT COLLATE decimal DEFAULT '')";
     let new = "CREATE TABLE k (a NUMERIC) STRICT";
     let start = |checked_migrations, all: &[&str]| {
-        let listed: Vec<_> = (1..).zip(all).map(|(n, sql)| json!({"name": format!("m{n}"), "sql": sql})).collect();
+        let listed: Vec<_> =
+            (1..).zip(all).map(|(n, sql)| json!({"name": format!("m{n}"), "sql": sql})).collect();
         let declaration = Declaration::read(None, &json!({ "migrations": listed })).unwrap();
         let outcome = Node::new(checked_migrations, level::KNOWN).tables.serve(declaration.into());
-        outcome.map_or_else(|error| error.to_string(), |_| "ok".to_owned())
+        outcome.map_or_else(|error| error.to_string(), |()| "ok".to_owned())
     };
 
     for checked_migrations in [CheckedMigrations::ByLevel, CheckedMigrations::After(3)] {
         assert_eq!(start(checked_migrations, &["SELECT 1", old, new]), "ok");
-        let outcome = start(checked_migrations, &["SELECT 1", old, new, "UPDATE k SET a = sqrt(a) + b"]);
+        let outcome =
+            start(checked_migrations, &["SELECT 1", old, new, "UPDATE k SET a = sqrt(a) + b"]);
         assert!(outcome.contains("m4 fails: no such column: b"), "{outcome}");
     }
 }
@@ -404,7 +422,10 @@ fn new_copy_starts_with_migrations_that_work_only_as_written_or_only_rewritten()
 fn numeric_column_of_an_earlier_release_is_named() {
     let node = migrated(&[LEDGER, "-- outrigger: has run m1"]);
     let warning = Inexact::warning(&node.tables.sql).unwrap().unwrap();
-    assert!(warning.starts_with("the type NUMERIC of lines.amount is that of an earlier release"), "{warning}");
+    assert!(
+        warning.starts_with("the type NUMERIC of lines.amount is that of an earlier release"),
+        "{warning}"
+    );
 
     let outcome = checked().migrate(&[LEDGER, "CREATE VIEW v AS SELECT sqrt(amount) FROM lines"]);
     assert!(outcome.contains("is refused") && !outcome.contains("has run"), "{outcome}");

@@ -53,7 +53,8 @@ impl Inexact {
         let inexact: Vec<_> = Self::all(sql)?.iter().map(Self::to_string).collect();
         let mut columns = Vec::new();
         for Object { name, stored, .. } in Object::all(sql)? {
-            columns.extend(numeric_columns(&stored).iter().map(|column| format!("{name}.{column}")));
+            columns
+                .extend(numeric_columns(&stored).iter().map(|column| format!("{name}.{column}")));
         }
 
         let of_objects = (!inexact.is_empty()).then(|| {
@@ -69,7 +70,10 @@ impl Inexact {
                 columns.join(", ")
             )
         });
-        Ok(of_objects.into_iter().chain(of_columns).reduce(|first, second| first + " Also, " + &second))
+        Ok(of_objects
+            .into_iter()
+            .chain(of_columns)
+            .reduce(|first, second| first + " Also, " + &second))
     }
 
     /// Returns a sentence for each of its values that would change if it were exact, such as `12 values of fees.amount`.

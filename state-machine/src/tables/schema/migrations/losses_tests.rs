@@ -43,7 +43,7 @@ fn outcome(node: &Node, new: &[&str]) -> String {
     sql.execute_own("BEGIN").unwrap();
     let ran = run_pending(sql, &declaration, CheckedMigrations::ByLevel);
     sql.roll_back().and_then(|()| sql.note_schema()).unwrap();
-    ran.map_or_else(|error| error.to_string(), |ran| ran.removals.join(" "))
+    ran.map_or_else(|stop| MachineError::from(stop).to_string(), |ran| ran.removals.join(" "))
 }
 
 fn rebuilt_users(columns: &str, rest: &str) -> String {

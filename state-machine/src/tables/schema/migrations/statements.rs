@@ -13,7 +13,7 @@ use crate::tables::sql::{Counters, ExactMigration, Failure, Mode, Sql, advice, q
 
 const OF_ROWS: [&str; 6] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "SELECT", "WITH"];
 
-const NEEDS_LEVEL: &str = "has to be rewritten to be exact for amounts, and that needs level 15. \
+const NEEDS_LEVEL: &str = "computes with amounts, or calls least or greatest, and that needs level 15. \
                            Upgrade all nodes, and release the level if you hold it";
 
 /// Where the text of each statement comes from.
@@ -58,8 +58,16 @@ pub(super) fn run(
     if let Some(losses) = &mut losses {
         losses.begin_migration(sql, name, text)?;
     }
-    let mut running =
-        Running { sql, name, is_checked, losses, line: first_line, lines_to_error: 0, has_begun: false, changes: 0 };
+    let mut running = Running {
+        sql,
+        name,
+        is_checked,
+        losses,
+        line: first_line,
+        lines_to_error: 0,
+        has_begun: false,
+        changes: 0,
+    };
     sql.set_counters(Counters::default());
 
     let mut exact = ExactMigration::default();
@@ -113,6 +121,12 @@ pub(super) fn drop_temporary(sql: &Sql) -> rusqlite::Result<()> {
     })
 }
 
+/// These two functions have come with the same level as the rewriting.
+fn has_extremes(statement: &str) -> bool {
+    const NAMES: [&str; 2] = ["least", "greatest"];
+    NAMES.iter().any(|name| tokens::has_word(statement, name)) && tokens::calls(statement, &NAMES)
+}
+
 /// Returns how many lines of its statement come before the word at which SQLite has stopped.
 fn lines_before(error: &rusqlite::Error) -> usize {
     let rusqlite::Error::SqlInputError { sql, offset, .. } = error else { return 0 };
@@ -134,13 +148,16 @@ impl Running<'_> {
         self.script(&refresh)?;
         self.losses = losses;
 
-        let planned = rewriter.plan(statement, self.line).map_err(|why| self.refusal(rewriter, why))?;
-        self.may_rewrite(planned.script.is_some())?;
+        let planned =
+            rewriter.plan(statement, self.line).map_err(|why| self.refusal(rewriter, why))?;
+        self.may_rewrite(planned.script.is_some() || has_extremes(statement))?;
         let text = planned.script.as_deref().unwrap_or(statement);
         self.script(text)?;
         let noted = self.sql.guarded(Mode::Node, |_| rewriter.note(statement, &planned));
         noted.map_err(|why| stop(self.name, &self.place(), why, false))?;
-        rewriter.check_temporary(statement, self.line).map_err(|why| self.refusal(rewriter, why))?;
+        rewriter
+            .check_temporary(statement, self.line)
+            .map_err(|why| self.refusal(rewriter, why))?;
 
         let is_changed = !refresh.is_empty() || planned.script.is_some();
         Ok(is_changed.then(|| refresh + text))
@@ -150,9 +167,9 @@ impl Running<'_> {
         let name = self.name;
         match why {
             // The usual hint would let all migrations up to this one run as they are written, with floats.
-            Unwritten::Refused(reason) if rewriter.has_exact_types => {
-                Stop::Other(MachineError::Program(format!("the migration {name} is refused: {reason}")))
-            }
+            Unwritten::Refused(reason) if rewriter.has_exact_types => Stop::Other(
+                MachineError::Program(format!("the migration {name} is refused: {reason}")),
+            ),
             Unwritten::Refused(reason) => Stop::Other(refusal(name, &reason)),
             Unwritten::Machine(error) => error.into(),
         }
@@ -162,7 +179,7 @@ impl Running<'_> {
     fn may_rewrite(&self, is_rewritten: bool) -> Result<(), Stop> {
         if is_rewritten && !self.sql.semantics().rewrites_migrations {
             let reason = format!("the migration {} {NEEDS_LEVEL}", self.name);
-            return Err(Stop::Other(MachineError::Program(reason)));
+            return Err(Stop::Level(reason));
         }
         Ok(())
     }

@@ -181,7 +181,7 @@ fn wrapping_temporary_tables_and_quoted_texts_run_as_in_sqlite() {
 fn what_is_no_wrapping_is_refused() {
     for (sql, error) in [
         ("ROLLBACK", "not allowed"),
-        ("PRAGMA foreign_keys = OFF\nDROP TABLE t;", "(line 1)"),
+        ("PRAGMA foreign_keys = OFF\nDROP TABLE t;", "(line 2)"),
         ("PRAGMA user_version = 3", "Keep a version in a table"),
         ("PRAGMA writable_schema = ON", "CREATE VIRTUAL TABLE"),
         ("SAVEPOINT a", "never released"),

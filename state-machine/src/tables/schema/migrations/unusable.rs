@@ -124,7 +124,9 @@ fn error_of(sql: &Sql, mode: Mode, statement: &str) -> Result<Option<String>> {
         Ok(()) | Err(Failure::TimeIsOver) => Ok(None),
         Err(Failure::Rejected { mut detail, .. }) => {
             // The statement that has the call is in some view or trigger.
-            if let Some(call) = detail.strip_prefix("no such function: ").map(|name| format!("{name}(")) {
+            if let Some(call) =
+                detail.strip_prefix("no such function: ").map(|name| format!("{name}("))
+            {
                 advice::add(&mut detail, &call);
             }
             Ok(Some(detail))

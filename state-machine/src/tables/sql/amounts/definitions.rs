@@ -4,8 +4,7 @@ use std::fmt::Write;
 use std::ops::Range;
 
 use super::catalog::{Catalog, Column, REWRITTEN, Table, makes_amounts, unquoted};
-use super::layout::{Clause, Layout, ObjectKind, Part};
-use super::reader::Role;
+use super::layout::{Clause, Layout, ObjectKind, Part, Role};
 use super::source::with_stack;
 use super::value::{Affinity, Kind};
 use super::{Refusal, Rewritten, is_of_rows, no_thread};
@@ -130,7 +129,9 @@ impl Catalog {
         let mut edits = Edits::default();
         for part in parts {
             let rewritten = self.part(statement, part);
-            definition.floats.extend(rewritten.replaces_floats.then(|| statement[part.span.clone()].to_owned()));
+            definition
+                .floats
+                .extend(rewritten.replaces_floats.then(|| statement[part.span.clone()].to_owned()));
             definition.refusal = definition.refusal.or(rewritten.refusal);
 
             let has_amounts = rewritten.columns.iter().any(|column| column.of.is_amount());

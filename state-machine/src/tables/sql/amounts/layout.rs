@@ -6,7 +6,6 @@
 use std::ops::Range;
 
 use super::catalog::{Column, NUMERIC, scale_of, unquoted};
-use super::reader::Role;
 use crate::tables::sql::tokens::{Token, bracketed, whole_tokens};
 
 /// A `STRICT` table has no type with a scale, so a comment that begins so has the type.
@@ -90,7 +89,44 @@ impl LaidOutColumn {
     /// Whether its type begins with one of [`NUMERIC`].
     pub(super) fn is_numeric(&self, definition: &str) -> bool {
         let first = whole_tokens(&definition[self.declared_type.clone()]).next();
-        first.is_some_and(|word| NUMERIC.iter().any(|name| unquoted(word.text).eq_ignore_ascii_case(name)))
+        first.is_some_and(|word| {
+            NUMERIC.iter().any(|name| unquoted(word.text).eq_ignore_ascii_case(name))
+        })
+    }
+}
+
+/// What a text is for. An expression comes as the only column of a `SELECT`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Statement,
+    /// The `SELECT` of a view, or of `CREATE TABLE … AS`.
+    Rows,
+    /// A `CHECK`, or the `WHERE` of an index.
+    Condition {
+        table: String,
+    },
+    /// A key of an index.
+    Key {
+        table: String,
+    },
+    /// A default, or the expression of a generated column.
+    Value {
+        table: String,
+        column: String,
+    },
+    /// The `WHEN` of a trigger.
+    When {
+        table: String,
+    },
+    /// A statement of a trigger.
+    Step {
+        table: String,
+    },
+}
+
+impl Role {
+    pub(super) fn is_of_expression(&self) -> bool {
+        !matches!(self, Self::Statement | Self::Rows | Self::Step { .. })
     }
 }
 

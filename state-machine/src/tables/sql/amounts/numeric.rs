@@ -23,7 +23,8 @@ pub(crate) fn with_exact_types(sql: &Sql, statement: &str) -> Result<Option<Stri
     let Some(layout) = makes_amounts(statement).then(|| Layout::of(statement)).flatten() else {
         return Ok(None);
     };
-    let is_strict = layout.is_strict || begins(statement, &["ALTER"]) && is_strict(sql, &layout.head.name);
+    let is_strict =
+        layout.is_strict || begins(statement, &["ALTER"]) && is_strict(sql, &layout.head.name);
 
     let mut edits = Edits::default();
     for laid_out in layout.columns.iter().filter(|laid_out| laid_out.is_numeric(statement)) {
@@ -33,7 +34,9 @@ pub(crate) fn with_exact_types(sql: &Sql, statement: &str) -> Result<Option<Stri
         let new_type = match &size {
             None if is_strict => "TEXT".to_owned(),
             None => "DECIMAL_TEXT".to_owned(),
-            Some(Size { precision, scale }) if is_strict => format!("TEXT /* DECIMAL_TEXT({precision}, {scale}) */"),
+            Some(Size { precision, scale }) if is_strict => {
+                format!("TEXT /* DECIMAL_TEXT({precision}, {scale}) */")
+            }
             Some(Size { precision, scale }) => format!("DECIMAL_TEXT({precision}, {scale})"),
         };
         edits.0.push((declared_type.clone(), new_type + " COLLATE decimal"));
@@ -57,7 +60,8 @@ fn is_strict(sql: &Sql, table: &str) -> bool {
 
 fn size_of_type(statement: &str, laid_out: &LaidOutColumn) -> Result<Option<Size>, Refusal> {
     let written = &statement[laid_out.declared_type.clone()];
-    let refuse = |why: &str| Refusal { at: laid_out.declared_type.start, text: format!("{written} {why}") };
+    let refuse =
+        |why: &str| Refusal { at: laid_out.declared_type.start, text: format!("{written} {why}") };
     if !["", "decimal"].contains(&&*laid_out.collation.to_ascii_lowercase()) {
         return Err(refuse("is compared as a number. Leave its COLLATE out"));
     }
@@ -76,7 +80,8 @@ fn size_of_type(statement: &str, laid_out: &LaidOutColumn) -> Result<Option<Size
 impl Size {
     fn of(precision: &str, scale: &str) -> Option<Self> {
         let size = Self { precision: precision.parse().ok()?, scale: scale.parse().ok()? };
-        ((1..=MAX_PRECISION).contains(&size.precision) && size.scale <= size.precision).then_some(size)
+        ((1..=MAX_PRECISION).contains(&size.precision) && size.scale <= size.precision)
+            .then_some(size)
     }
 
     /// Returns the constraint that refuses too many digits before the point. It also holds for an import.

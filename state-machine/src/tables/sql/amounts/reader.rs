@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sqlite3_parser::ast::Cmd;
 
-pub(super) use self::definitions::Role;
 use self::names::Scope;
 use self::queries::Query;
 use super::catalog::{Catalog, Column};
+use super::layout::Role;
 use super::rules::{Findings, Learned, Manner, Rules};
 use super::source::Source;
 use super::value::Parameter;

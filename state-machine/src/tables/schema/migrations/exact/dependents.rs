@@ -14,7 +14,8 @@ type Texts = BTreeMap<usize, String>;
 
 /// Whether a statement can read a view or fire a trigger. The empty one stands for the end of a migration.
 fn uses_code(statement: &str) -> bool {
-    let is_copy = |head: Head| head.kind == ObjectKind::Table && begins(&statement[head.span.end..], &["AS"]);
+    let is_copy =
+        |head: Head| head.kind == ObjectKind::Table && begins(&statement[head.span.end..], &["AS"]);
     statement.is_empty() || is_of_rows(statement) || Head::of(statement).is_some_and(is_copy)
 }
 
@@ -27,7 +28,8 @@ impl Rewriter<'_> {
             return self.rewrite_dependents();
         }
 
-        let edits_code = begins(statement, &["ALTER"]) && code(statement).any(|word| word.is(&["RENAME", "DROP"]));
+        let edits_code = begins(statement, &["ALTER"])
+            && code(statement).any(|word| word.is(&["RENAME", "DROP"]));
         match Head::of(statement).filter(|_| edits_code) {
             Some(head) => Ok(self.restore_dependents(&head.name)?),
             None => Ok(String::new()),
@@ -151,7 +153,8 @@ fn replacement(mut objects: Vec<Object>, texts: Texts) -> String {
 
     let tables: BTreeSet<_> = replaced.iter().map(|at| &objects[*at].table).collect();
     let is_trigger = |object: &&Object| object.kind == ObjectKind::Trigger;
-    let triggers = objects.iter().filter(is_trigger).filter(|trigger| tables.contains(&trigger.table));
+    let triggers =
+        objects.iter().filter(is_trigger).filter(|trigger| tables.contains(&trigger.table));
     let views = replaced.iter().map(|at| &objects[*at]).filter(|object| !is_trigger(object));
     let database = |object: &Object| if object.is_temporary { "temp." } else { "main." };
 

@@ -5,41 +5,7 @@ use sqlite3_parser::ast::{Expr, OneSelect, ResultColumn, Stmt};
 use super::Reader;
 use super::names::{Rows, Scope};
 use super::queries::{Place, Query};
-
-/// What a text is for. An expression comes as the only column of a `SELECT`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::tables::sql::amounts) enum Role {
-    Statement,
-    /// The `SELECT` of a view, or of `CREATE TABLE … AS`.
-    Rows,
-    /// A `CHECK`, or the `WHERE` of an index.
-    Condition {
-        table: String,
-    },
-    /// A key of an index.
-    Key {
-        table: String,
-    },
-    /// A default, or the expression of a generated column.
-    Value {
-        table: String,
-        column: String,
-    },
-    /// The `WHEN` of a trigger.
-    When {
-        table: String,
-    },
-    /// A statement of a trigger.
-    Step {
-        table: String,
-    },
-}
-
-impl Role {
-    pub(in crate::tables::sql::amounts) fn is_of_expression(&self) -> bool {
-        !matches!(self, Self::Statement | Self::Rows | Self::Step { .. })
-    }
-}
+use crate::tables::sql::amounts::layout::Role;
 
 fn only_column<'e, 't>(statement: &'e Stmt<'t>) -> Option<&'e Expr<'t>> {
     let Stmt::Select(select) = statement else { return None };

@@ -2,14 +2,13 @@
 
 use sqlite3_parser::ast::{
     Distinctness, Expr, FrameBound, FrameClause, FrameExclude, FrameMode, FunctionCallOrder,
-    FunctionTail, LikeOperator, Literal, OneSelect, Operator, Over, ResultColumn, Select,
-    SortedColumn, TypeSize, UnaryOperator, Window,
+    FunctionTail, LikeOperator, Literal, OneSelect, Operator, Over, ResolveType, ResultColumn,
+    Select, SortedColumn, TypeSize, UnaryOperator, Window,
 };
 
 use super::Reader;
 use super::names::value_of;
 use super::queries::{Place, direction, list};
-use super::writes::word_of;
 use crate::tables::sql::amounts::catalog::{Column, unquoted};
 use crate::tables::sql::amounts::rules::{Call, Comparison, Rules, Sign};
 use crate::tables::sql::amounts::source::MAX_DEPTH;
@@ -81,6 +80,16 @@ fn is_row(select: &Select<'_>) -> bool {
     match &select.body.select {
         OneSelect::Select { columns, .. } => !matches!(columns, [ResultColumn::Expr(..)]),
         OneSelect::Values(rows) => rows.first().is_some_and(|row| row.len() > 1),
+    }
+}
+
+pub(super) fn word_of(resolution: ResolveType) -> &'static str {
+    match resolution {
+        ResolveType::Rollback => "ROLLBACK",
+        ResolveType::Abort => "ABORT",
+        ResolveType::Fail => "FAIL",
+        ResolveType::Ignore => "IGNORE",
+        ResolveType::Replace => "REPLACE",
     }
 }
 

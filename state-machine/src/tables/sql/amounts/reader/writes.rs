@@ -6,7 +6,7 @@ use sqlite3_parser::ast::{
 };
 
 use super::Reader;
-use super::expressions::without_brackets;
+use super::expressions::{without_brackets, word_of};
 use super::names::{Rows, Scope, value_of};
 use super::queries::{Place, Query, direction, list};
 use super::tables::index_sql;
@@ -29,16 +29,6 @@ impl Target {
             .iter()
             .map(|name| self.rows.column(&unquoted(name.0)).cloned().unwrap_or_default())
             .collect()
-    }
-}
-
-pub(super) fn word_of(resolution: ResolveType) -> &'static str {
-    match resolution {
-        ResolveType::Rollback => "ROLLBACK",
-        ResolveType::Abort => "ABORT",
-        ResolveType::Fail => "FAIL",
-        ResolveType::Ignore => "IGNORE",
-        ResolveType::Replace => "REPLACE",
     }
 }
 

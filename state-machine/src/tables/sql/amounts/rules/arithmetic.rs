@@ -141,7 +141,11 @@ impl Call {
 
 /// For a value that has no exact form. A cast around the column of a view would keep what the floats have lost.
 pub(super) fn why_uncertain(value: &Value) -> &'static str {
-    if value.of.kind == Kind::Fraction && value.of.shape == Shape::Column { OF_VIEW } else { UNCERTAIN }
+    if value.of.kind == Kind::Fraction && value.of.shape == Shape::Column {
+        OF_VIEW
+    } else {
+        UNCERTAIN
+    }
 }
 
 fn sorted(sql: &str) -> String {
