@@ -156,7 +156,7 @@ fn new_migration_runs_only_with_its_version_and_only_if_the_data_allows_it() {
     assert_eq!(cluster.client(&["query", COUNT]), "1\n");
 
     migrate(&cluster, "2.sql", "CREATE TABLE u (id SERIAL)");
-    cluster.refuses(&["upgrade"], "the migration 2.sql is refused: the type SERIAL");
+    cluster.refuses(&["upgrade"], "the migration 2.sql is refused: in line 1, the type SERIAL");
 
     // Nothing could bring the rows back, so no flag passes this.
     let rebuild = "CREATE TABLE new (name TEXT PRIMARY KEY, count);

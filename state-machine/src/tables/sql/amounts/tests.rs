@@ -611,4 +611,21 @@ proptest! {
         };
         prop_assert!(with_stack(false, read).unwrap().is_some());
     }
+
+    /// The types of a table are replaced before SQLite has seen the statement.
+    #[test]
+    fn no_definition_causes_a_panic(
+        start in prop::sample::select(vec!["CREATE TABLE t (a NUMERIC", "ALTER TABLE t ADD ", "CREATE INDEX i ON t (", "CREATE TRIGGER g ", "CREATE VIEW "]),
+        words in prop::collection::vec(prop::sample::select(vec![
+            " NUMERIC", "(", ")", ",", "(4, 2)", " CHECK ", " DEFAULT ", " AS ", " COLLATE ", " CONSTRAINT ", " ON ", " WHEN ", " BEGIN ",
+            " END", " STRICT", ";", ".", "1", " x", "é", "'", "\"", "[", " /* DECIMAL_TEXT(", " */",
+        ]), 0..16),
+    ) {
+        let statement = format!("{start}{}", words.concat());
+        let sql = Sql::existing(":memory:".as_ref()).unwrap();
+        let typed = with_exact_types(&sql, &statement).ok().flatten().unwrap_or(statement);
+
+        let parts = layout::Layout::of(&typed).map_or_default(|layout| layout.parts);
+        prop_assert!(parts.iter().all(|part| typed.get(part.span.clone()).is_some()));
+    }
 }
