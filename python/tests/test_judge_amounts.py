@@ -65,7 +65,9 @@ KNOWN = [
     (
         "SELECT «printf('(%.2f)', amount * 10.05)¦format('(%s)', round(amount * 10.05, 2))» FROM lines",
     ),
-    ("SELECT «json_array¦json_build_array»(amount, amount * qty, coalesce(fee, 0)) FROM lines",),
+    (
+        "SELECT «json_array¦json_build_array»(amount«¦::text», (amount * qty)«¦::text», coalesce(fee, 0)«¦::text») FROM lines",
+    ),
     ("SELECT sum(least($1, nullif(qty, 7)) * amount) FROM lines", 5),
     (
         """SELECT * FROM (SELECT id, amount FROM lines WHERE id < 3) a FULL JOIN (SELECT id, qty FROM lines) b USING (id)
@@ -110,7 +112,8 @@ def comparable(value: Any) -> tuple[int, Any]:
     if value is None:
         return 0, 0
     if isinstance(value, str) and value.startswith(("[", "{")):
-        return 3, repr(json.loads(value, parse_float=without_zeros, parse_int=without_zeros))
+        by_value = re.sub(rf'"({NUMBER.pattern})"', lambda it: f'"{without_zeros(it[1])}"', value)
+        return 3, repr(json.loads(by_value))
     if isinstance(value, str) and not NUMBER.fullmatch(value):
         return 2, value
     return 1, Decimal(repr(value) if isinstance(value, float) else value)

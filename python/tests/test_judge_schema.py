@@ -129,7 +129,7 @@ KNOWN = {
         [
             Step(
                 "SELECT json_array(amount, amount * calls, coalesce(amount, 0)) FROM fees",
-                [("[19.90,59.70,19.90]",)],
+                [('["19.90","59.70","19.90"]',)],
             )
         ],
     ),

@@ -431,8 +431,12 @@ class Drawing:
         return " UNION ALL ".join(self.chance.sample(parts, len(parts)))
 
     def json(self, source: str, columns: Columns) -> str:
+        def string(amount: str) -> str:
+            """We write an amount as a string, and PostgreSQL has to be asked for that."""
+            return f"«¦CAST(»{amount}«¦ AS TEXT)»"
+
         def amount() -> str:
-            return self.amount(columns, self.pick(0, 1, 2))
+            return string(self.amount(columns, self.pick(0, 1, 2)))
 
         def record() -> str:
             members = f"'a', {amount()}, 'n', {self.integer(columns, 0)}, 'text', '1.50'"
@@ -448,7 +452,7 @@ class Drawing:
         def of_rows(item: Callable[[str], str]) -> str:
             value = self.of_a_column(columns, 1)
             return aggregate(
-                f"«json_group_array¦json_agg»({item(value)} ORDER BY {value} NULLS LAST)"
+                f"«json_group_array¦json_agg»({item(string(value))} ORDER BY {value} NULLS LAST)"
             )
 
         return self.one_of(
@@ -457,7 +461,9 @@ class Drawing:
             array=lambda: f"SELECT {array()} FROM {source}",
             group_of_amounts=lambda: of_rows(str),
             group_of_objects=lambda: of_rows("«json_object¦json_build_object»('a', {})".format),
-            total=lambda: aggregate(f"«json_array¦json_build_array»({self.aggregate(columns, 1)})"),
+            total=lambda: aggregate(
+                f"«json_array¦json_build_array»({string(self.aggregate(columns, 1))})"
+            ),
         )
 
     def printed(self, columns: Columns) -> str:

@@ -327,8 +327,14 @@ fn whatever_asks_for_an_exact_number_gets_one() {
             ("printf('%.2f|%7.1f|%d%%', balance - 8.095, balance, n)", "1.01|    9.1|1%"),
             ("format('%+,.2f', balance * 1000 + 0.005)", "+9,100.01"),
             ("printf('%.2f', balance + 12345678901234567)", "12345678901234576.10"),
-            ("json_array(balance, balance * 2, coalesce(NULL, balance, 0))", "9.10,18.20,9.10"),
-            ("json_type(json_object('a', balance), '$.a')", "real"),
+            (
+                "json_array(balance, balance * 2, coalesce(nullif(balance, 9.1), 0))",
+                r"\9.10\,\18.20\,\0\",
+            ),
+            (
+                "json_type(json_object('a', balance * 2), '$.a'), json_array(json(balance * 2))",
+                "text,18.20",
+            ),
             (
                 "(balance > 0) IS NOT DISTINCT FROM NOT 0, 2 + 0 * sign(n) IS NOT DISTINCT FROM NOT 0",
                 "1,0",
@@ -396,7 +402,7 @@ fn result_that_was_a_number_becomes_a_text_only_for_a_program_that_asks() {
             ("SELECT coalesce(max(balance), 0) FROM a WHERE 0", json!(0)),
             (
                 "SELECT json_array(x + 1) FROM (SELECT balance AS x FROM a WHERE n = 1)",
-                json!("[10.10]"),
+                json!(r#"["10.10"]"#),
             ),
             ("SELECT CAST(decimal_div(balance, 2) AS INTEGER) FROM a WHERE n = 1", json!(4)),
             ("SELECT CAST(balance / 2 AS INTEGER) FROM a WHERE n = 1", json!(5)),

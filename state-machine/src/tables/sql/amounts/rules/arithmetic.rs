@@ -279,7 +279,7 @@ impl Rules {
         Value::new(sql, Type { has_numbers: false, ..of })
     }
 
-    fn as_text(&mut self, value: &Value) -> String {
+    pub(super) fn as_text(&mut self, value: &Value) -> String {
         let sql = self.exact_or_same(value);
         let is_text =
             matches!(value.of.kind, Kind::Null | Kind::Text | Kind::Digits | Kind::Amount);

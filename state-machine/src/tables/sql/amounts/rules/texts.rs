@@ -75,13 +75,10 @@ impl Rules {
             self.refuse("", FORMATS_FLOAT.to_owned());
         }
 
-        // As in PostgreSQL, each amount is a number there, with all its digits.
+        // Each amount is a string there, because most readers of JSON would take a number for a float.
         for (at, argument) in call.arguments.iter_mut().enumerate() {
-            if argument.of.is_amount() && !argument.of.has_words && is_value_of_json(&call.name, at)
-            {
-                // A DISTINCT before the argument must still find equal amounts.
-                let collation = if call.is_distinct { " COLLATE decimal" } else { "" };
-                argument.sql = format!("json({}){collation}", self.digits(argument));
+            if argument.of.is_amount() && is_value_of_json(&call.name, at) {
+                argument.sql = self.as_text(argument);
             }
         }
     }
