@@ -100,6 +100,27 @@ def test_migration_that_a_held_level_has_stopped_runs_when_the_level_rises(tmp_p
         site.shows(TOTAL, "0.30")
 
 
+def test_cluster_goes_back_from_a_version_whose_migration_needs_the_held_level(
+    tmp_path: Path,
+) -> None:
+    site = Billing(tmp_path)
+    node = ["--", sys.executable, str(tmp_path / "app.py")]
+    with contextlib.ExitStack() as stack:
+        data, port = str(tmp_path / "data"), f"--port-base={harness.reserve_ports(stack)}"
+        subprocess.run(["outrigger", "new-cluster", data], check=True)
+        (tmp_path / "data/hold-level").touch()
+        process = stack.enter_context(subprocess.Popen(["outrigger", "node", data, port, *node]))
+        stack.callback(process.terminate)
+        check = ["outrigger", f"--data={data}", "health"]
+        until(lambda: subprocess.run(check, check=False).returncode == 0)
+        site.outrigger("sql", "--write", "INSERT INTO notes VALUES ('before')")
+
+        site.write(with_migrations(FEES))
+        assert "needs level 15" in site.outrigger("upgrade", "--force", code=1)
+        site.outrigger("sql", "--write", "INSERT INTO notes VALUES ('after')")
+        assert site.column("SELECT text FROM notes") == ["before", "after"]
+
+
 RECORDED = sorted((ROOT / "outrigger/tests/releases").glob("*/python*.tar.xz"))
 
 

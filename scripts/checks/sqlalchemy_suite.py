@@ -27,6 +27,9 @@ DIFFERENCES = {
     "test_native_lastrowid_autoinc": "the suite runs it only for drivers that it knows by name",
     "test_distinct_on": "DISTINCT ON is refused, where SQLAlchemy only warns and leaves it out",
     "Unexpected success": "Numeric is exact, where the suite expects SQLite to lose digits",
+    "depend on the driver in PostgreSQL": "a Numeric plus a float is refused, because its digits would be a guess",
+    r"test_index_cross_casts.*\.\d+-allowed_targets\d+-integer": "as_integer() keeps a fraction, which pysqlite cuts off",
+    r"test_server_defaults\[DateTime": "a default of now() has the spelling of the model's other times",
     "numeric_38_digit_divisor": "a division is of floats, as with pysqlite, but its result is not rounded",
 }
 CONFTEST = """
@@ -55,22 +58,34 @@ def run_suite(source: Path, driver: str, more: list[str]) -> dict[str, tuple[str
         (work / "test_suite.py").write_text("from sqlalchemy.testing.suite import *")
         (work / "setup.cfg").write_text(
             "[tool:pytest]\npython_classes = *Test\n[sqla_testing]\nrequirement_cls = needs:DefaultRequirements\n"
-            f"profile_file = profiles.txt\n[db]\ndefault = sqlite+{driver}://")
+            f"profile_file = profiles.txt\n[db]\ndefault = sqlite+{driver}://"
+        )
         package = Path(__file__).resolve().parents[2] / "python"
-        done = subprocess.run([sys.executable, "-m", "pytest", "-q", "--tb=line", "--junitxml=report.xml", *more], cwd=work, check=False,
-                       env={**os.environ, "PYTHONPATH": str(package)}, capture_output=True)
+        done = subprocess.run(
+            [sys.executable, "-m", "pytest", "-q", "--tb=line", "--junitxml=report.xml", *more],
+            cwd=work,
+            check=False,
+            env={**os.environ, "PYTHONPATH": str(package)},
+            capture_output=True,
+        )
         if done.returncode > 1:
             sys.exit((done.stdout + done.stderr).decode()[-3000:])
         found = {}
         for case in ElementTree.parse(work / "report.xml").iter("testcase"):
             test = f"{case.attrib['classname'].split('.')[1].partition('_sqlite')[0]}::{case.attrib['name']}"
-            ends = [(it.tag, it.get("message", "")) for it in case if it.tag in ("skipped", "failure", "error")]
+            ends = [
+                (it.tag, it.get("message", ""))
+                for it in case
+                if it.tag in ("skipped", "failure", "error")
+            ]
             found[test] = ends[0] if ends else ("passed", "")
         return found
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawTextHelpFormatter
+    )
     parser.add_argument("source", type=Path)
     given, more = parser.parse_known_args()
     theirs, ours = (run_suite(given.source, it, more) for it in ("pysqlite", "outrigger"))
@@ -79,7 +94,9 @@ def main() -> None:
     reasons, unexplained = collections.Counter[str](), 0
     for test in (name for name, it in theirs.items() if it[0] == "passed" and ours.get(name) != it):
         line = f"{test}: {' '.join(' '.join(ours.get(test, ['is not collected'])).split())}"
-        if reason := next((it for pattern, it in DIFFERENCES.items() if re.search(pattern, line)), None):
+        if reason := next(
+            (it for pattern, it in DIFFERENCES.items() if re.search(pattern, line)), None
+        ):
             reasons[reason] += 1
         else:
             unexplained += 1

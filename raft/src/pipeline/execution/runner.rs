@@ -33,7 +33,7 @@ const MIN_BUDGET_MS: u64 = 20;
 const MAX_BUDGET_MS: u64 = 250;
 /// Most earlier batches that a request names.
 const MAX_OVERLAPPING: usize = 64;
-/// Migrations of a program without versions are tried again after this many timeouts of the state machine.
+/// Migrations that need a higher level, and those of a program without versions, are tried again after this many timeouts of the state machine.
 const MIGRATION_PAUSE: u64 = 5;
 /// Once another machine has done no better, the leader stays for this many of these timeouts. Otherwise a bug
 /// that many commands meet would move the leadership so often that no leader could switch to its fix.
@@ -72,7 +72,7 @@ pub(super) struct Runner {
     overlapping: VecDeque<EarlierBatch>,
     /// The level and the version with which the newest batch has run.
     terms: (Level, Option<Switch>),
-    /// Why no batch runs before one of these has changed.
+    /// Why the runner pauses, unless one of these changes.
     pub(super) needs_level: Option<String>,
 }
 
@@ -143,14 +143,11 @@ impl Runner {
         // The nodes go back to the previous version. If a try succeeded meanwhile, that would meet a newer schema.
         let is_unfit =
             sessions.resolution()?.unfit.is_some() && sessions.switches().newest().is_some();
-        self.needs_level.take_if(|_| self.terms != situation.terms());
+        if self.needs_level.take_if(|_| self.terms != situation.terms()).is_some() {
+            self.paused_until = 0;
+        }
         let is_free = matches!(self.state, State::Idle) && now >= self.paused_until;
-        if is_unfit
-            || self.needs_level.is_some()
-            || !is_free
-            || leads_in.is_none()
-            || !situation.can_run
-        {
+        if is_unfit || !is_free || leads_in.is_none() || !situation.can_run {
             return None;
         }
         if let Some(committed) = queue.next_to_run() {
@@ -235,7 +232,13 @@ impl Runner {
     }
 
     /// Takes the answer to the running batch. The first stage then appends its result entries, in `run_commands`.
-    pub(super) fn answered(&mut self, sessions: &Sessions, ran: Ran, now: u64, timeout_ticks: u64) {
+    pub(super) fn answered(
+        &mut self,
+        sessions: &Sessions,
+        mut ran: Ran,
+        now: u64,
+        timeout_ticks: u64,
+    ) {
         let State::Running { seen, early_in, .. } = self.state else { return };
         // Between two terms of this node, another leader may have replaced the entry.
         let is_outdated = self.term.is_none() || early_in.is_some() && early_in != self.term;
@@ -243,12 +246,18 @@ impl Runner {
             self.state = State::Idle;
             return;
         }
-        // In the log, it would make the version unfit for good, although a new or restored cluster has the level a moment later.
-        if let Some(aborted_run) = ran.aborted_run.as_ref().filter(|it| it.cause() == Cause::Level)
+        let has_waited = self.needs_level.take().is_some();
+        if let Some(aborted_run) = ran.aborted_run.as_mut().filter(|it| it.cause() == Cause::Level)
         {
-            self.needs_level = Some(aborted_run.reason.clone());
-            self.state = State::Idle;
-            return;
+            // In the log, it makes the version unfit, although a cluster that was just restored or upgraded has the level a moment later.
+            let can_go_back = sessions.resolution().is_some_and(|it| !it.brakes.earlier.is_empty());
+            if !has_waited || !can_go_back {
+                self.needs_level = Some(aborted_run.reason.clone());
+                self.paused_until = now + MIGRATION_PAUSE * timeout_ticks;
+                self.state = State::Idle;
+                return;
+            }
+            aborted_run.set_cause(Cause::Migrations);
         }
         if let Some((aborted_run, resolution)) = ran.aborted_run.as_ref().zip(sessions.resolution())
         {

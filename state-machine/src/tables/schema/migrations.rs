@@ -427,6 +427,11 @@ impl<'a> Pending<'a> {
             let Err(stop) = attempt.try_at(time_ms, || Ok(())) else { return Ok(()) };
             let passed = attempt.passed.get();
             if passed < as_written {
+                // This one may have been the first that was rewritten.
+                let attempt = Self { as_written: passed, passed: Cell::new(0), ..*self };
+                if passed + 1 < as_written && attempt.try_at(time_ms, || Ok(())).is_ok() {
+                    return Ok(());
+                }
                 // It fails in both forms, and the error of the rewritten one is that of this release.
                 return Err(earlier.unwrap_or(stop));
             } else if as_written == self.as_written {

@@ -111,7 +111,7 @@ const FOR_ERRORS: [(&str, &str); 33] = [
     ),
     ("CREATE OR REPLACE VIEW", "DROP VIEW IF EXISTS, and then CREATE VIEW"),
     (
-        "FUNCTION|PROCEDURE",
+        "CREATE|REPLACE|EXECUTE FUNCTION|PROCEDURE",
         "the statements into the trigger itself: CREATE TRIGGER name AFTER INSERT ON t WHEN … BEGIN …; END. \
          It refuses a row with SELECT RAISE(ABORT, 'why')",
     ),

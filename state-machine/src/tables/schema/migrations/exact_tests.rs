@@ -415,6 +415,11 @@ fn new_copy_starts_with_migrations_that_work_only_as_written_or_only_rewritten()
         let outcome =
             start(checked_migrations, &["SELECT 1", old, new, "UPDATE k SET a = sqrt(a) + b"]);
         assert!(outcome.contains("m4 fails: no such column: b"), "{outcome}");
+
+        // The view needs the floats of the first one, which itself works in both forms.
+        let items = "CREATE TABLE items (price NUMERIC, kg REAL)";
+        let view = "CREATE VIEW v AS SELECT price * kg FROM items";
+        assert_eq!(start(checked_migrations, &[items, new, view]), "ok");
     }
 }
 
@@ -441,4 +446,28 @@ fn slow_dump_of_50_000_statements_is_a_migration() {
     }
     let node = migrated(&[&(dump + "COMMIT;")]);
     assert_eq!(rows(&node, "SELECT sum(price), count(DISTINCT price) FROM t"), "999500.00,1");
+}
+
+#[test]
+fn broken_trigger_does_not_excuse_the_floats_of_its_sibling() {
+    let migration = "CREATE TABLE t (p NUMERIC, r REAL, o); CREATE TABLE log (x NUMERIC); INSERT INTO t VALUES ('0.1', 3, 0);
+        CREATE TRIGGER broken AFTER UPDATE OF o ON t BEGIN DELETE FROM later; END;
+        CREATE TRIGGER inexact AFTER UPDATE OF r ON t BEGIN INSERT INTO log VALUES (new.p * new.r); END;
+        UPDATE t SET r = 3; DROP TRIGGER inexact; CREATE TABLE later (x)";
+    let outcome = checked().migrate(&[migration]);
+    assert!(outcome.contains("in the trigger inexact, new.r meets an amount"), "{outcome}");
+}
+
+#[test]
+fn constraint_can_follow_the_size_without_a_space() {
+    let node = migrated(&[
+        "CREATE TABLE t (a NUMERIC(4,2)NOT NULL, b NUMERIC(4,2)DEFAULT 1, c NUMERIC(4,2)CHECK(c > 0))",
+    ]);
+    assert_eq!(rows(&node, "INSERT INTO t (a, c) VALUES (2, 3) RETURNING *"), "2.00,1.00,3.00");
+}
+
+#[test]
+fn column_with_the_name_function_gets_no_advice_for_triggers() {
+    let outcome = checked().migrate(&["CREATE TABLE t (function TEXT, a INT,)"]);
+    assert!(outcome.contains("syntax error") && !outcome.contains("trigger"), "{outcome}");
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use rusqlite::Result;
 
+use super::authored::Object;
+use crate::tables::sql::amounts::ObjectKind;
 use crate::tables::sql::tokens::code;
 use crate::tables::sql::{Failure, Migration, Mode, Sql, advice, quoted};
 
@@ -74,12 +76,32 @@ pub(super) fn refusal(
     )))
 }
 
-impl Unusable {
-    /// Whether it is this view, or can be the fault of this trigger.
-    pub(super) fn is_of(&self, name: &str) -> bool {
-        self.triggers.iter().chain([&self.target]).any(|own| own.eq_ignore_ascii_case(name))
-    }
+/// Whether this view or trigger cannot be prepared by its own fault, or by that of the view that it belongs to.
+pub(super) fn is_unusable(sql: &Sql, object: &Object) -> Result<bool> {
+    let is_trigger = object.kind == ObjectKind::Trigger;
+    let is_sibling = |other: &Object| {
+        other.kind == ObjectKind::Trigger
+            && other.table == object.table
+            && other.name != object.name
+    };
 
+    // SQLite does not say which trigger of a table has failed, and another one need not fire with this one.
+    sql.execute_own("SAVEPOINT outrigger_siblings")?;
+    for sibling in Object::code(sql)?.into_iter().filter(|other| is_trigger && is_sibling(other)) {
+        sql.db.execute_batch(&format!("DROP TRIGGER {}", quoted(&sibling.name)))?;
+    }
+    let found = all(sql);
+    sql.execute_own("ROLLBACK TO outrigger_siblings")?;
+    sql.execute_own("RELEASE outrigger_siblings")?;
+
+    let is_of_object = |unusable: &Unusable| {
+        unusable.target.eq_ignore_ascii_case(&object.table)
+            && (is_trigger || unusable.triggers.is_empty())
+    };
+    Ok(found?.iter().any(is_of_object))
+}
+
+impl Unusable {
     fn is_like(&self, other: &Self) -> bool {
         self.target.eq_ignore_ascii_case(&other.target)
             && self.verb == other.verb

@@ -39,7 +39,10 @@ pub(crate) fn with_exact_types(sql: &Sql, statement: &str) -> Result<Option<Stri
             }
             Some(Size { precision, scale }) => format!("DECIMAL_TEXT({precision}, {scale})"),
         };
-        edits.0.push((declared_type.clone(), new_type + " COLLATE decimal"));
+        // A constraint can follow the bracket of the size without a space.
+        let has_word_next = statement[declared_type.end..].starts_with(char::is_alphabetic);
+        let space = if has_word_next { " " } else { "" };
+        edits.0.push((declared_type.clone(), format!("{new_type} COLLATE decimal{space}")));
         let Some(size) = size else { continue };
 
         edits.0.push((span.end..span.end, size.check(&column.name)));

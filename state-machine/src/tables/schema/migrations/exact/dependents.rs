@@ -123,7 +123,7 @@ impl Rewriter<'_> {
     /// Lets a view or a trigger wait if it lacks a table or a column, because nothing can use it then. Otherwise the refusal counts.
     fn postpone(&mut self, object: &Object, refusal: &Refusal) -> Result<(), Unwritten> {
         self.catalog = None;
-        if unusable::all(self.sql)?.iter().any(|unusable| unusable.is_of(&object.name)) {
+        if unusable::is_unusable(self.sql, object)? {
             self.changed.insert(object.name.to_ascii_lowercase());
             return Ok(());
         }
