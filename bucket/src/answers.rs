@@ -29,6 +29,7 @@ const ADVICE: [(&str, &str); 7] = [
 const OF_OVERLOAD: [&str; 4] =
     ["SlowDown", "ServiceUnavailable", "InternalError", "RequestTimeout"];
 const OF_CHECKSUMS: [&str; 2] = ["InvalidRequest", "MissingContentMD5"];
+const REFUSED_KEY: &str = "DeleteObjects request failed for key ";
 const MAX_MESSAGE_BYTES: usize = 300;
 const UNTRUSTED: &str = "the certificate of the bucket's server is self-signed, or is of an authority that this machine does not trust. \
                          Name a file with it as ca_bundle in the file of the credentials, or in AWS_CA_BUNDLE";
@@ -48,9 +49,15 @@ fn explanation(message: &str, access: &Access) -> String {
 
 impl Error {
     pub(crate) fn of(error: &object_store::Error, access: &Access) -> Self {
+        if matches!(error, object_store::Error::AlreadyExists { .. }) {
+            return Self::Exists;
+        }
         let text = error.to_string();
         let between = |start, end| Some(text.split_once(start)?.1.split_once(end)?.0);
+        // The library has read the answer about one key of a `DeleteObjects`, which has the status 200.
+        let of_key = text.contains(REFUSED_KEY).then(|| between("(code: ", ")")).flatten();
         let code = between("<Code>", "</Code>")
+            .or(of_key)
             .filter(|it| it.len() < 64 && it.bytes().all(|it| it.is_ascii_alphanumeric()));
         let code =
             code.or(text.contains("redirect without LOCATION").then_some("PermanentRedirect"));
@@ -59,11 +66,15 @@ impl Error {
             return Self::without_code(error, status);
         };
 
-        let message = between("<Message>", "</Message>").map(|it| explanation(it, access));
+        let message = between("<Message>", "</Message>").or(between(REFUSED_KEY, " (code: "));
+        let message = message.map(|it| explanation(it, access));
         let said = format!("{code}{}", message.unwrap_or_default());
         match ADVICE.iter().find(|(codes, _)| codes.split(' ').any(|it| it == code)) {
             Some((_, advice)) => Self::Request(format!("{advice} ({said})")),
             None if code == "NoSuchKey" => Self::Missing,
+            None if code == "NotImplemented" => {
+                Self::Unsupported(format!("the bucket answers {said}"))
+            }
             None if OF_OVERLOAD.contains(&code) || status.is_some_and(is_overload) => {
                 Self::Overloaded(format!("the bucket is overloaded, or fails ({said})"))
             }

@@ -53,6 +53,11 @@ pub enum Error {
     Changed,
     #[error("the bucket has no such file")]
     Missing,
+    #[error("the bucket has such a file already")]
+    Exists,
+    /// The provider lacks this kind of request.
+    #[error("{0}")]
+    Unsupported(String),
     #[error("{0}")]
     Request(String),
     /// The same request may work later.
@@ -92,6 +97,8 @@ impl From<Error> for io::Error {
             | Error::Plain
             | Error::Newer
             | Error::Style
+            | Error::Exists
+            | Error::Unsupported(_)
             | Error::Overloaded(_)
             | Error::NoAnswer(_)
             | Error::Invalid(_)

@@ -7,7 +7,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use object_store::path::Path;
-use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt};
+use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
 
 use crate::access::Access;
 use crate::clients::{Clients, PART_BYTES, PATIENCE, SILENCE, SLOWEST_BYTES_PER_S, runtime};
@@ -163,24 +163,39 @@ impl Bucket {
     /// # Errors
     /// See [`Error`].
     pub fn put(&self, name: &str, plain: impl Read, bytes: u64) -> Result<(), Error> {
-        self.put_with(&self.secrets.keys()?, name, plain, bytes)
+        self.put_with(&self.secrets.keys()?, name, plain, bytes, &PutMode::Overwrite)
     }
 
-    /// Stores a small file for the writer of the file `model`, who may lack newer keys.
+    /// Stores a small file unless there is one with this name, and returns whether it has. Some providers store it in any case.
+    /// The writer of the file `model` can read it, although that may lack newer keys.
     ///
     /// # Errors
     /// See [`Error`].
-    pub fn put_like(&self, model: &str, name: &str, plain: &[u8]) -> Result<(), Error> {
-        let clients = self.clients()?;
-        let model = self.address.join(model)?.path;
-        let head = clients.finish(clients.quick.get_range(&model, 0..FIXED_BYTES as u64))?;
-
+    pub fn create(&self, name: &str, plain: &[u8], model: Option<&str>) -> Result<bool, Error> {
         let mut keys = self.secrets.keys()?;
-        prefer_key_of(&head, &mut keys);
-        self.put_with(&keys, name, plain, plain.len() as u64)
+        if let Some(model) = model {
+            let (clients, model) = (self.clients()?, self.address.join(model)?.path);
+            let head = clients.finish(clients.quick.get_range(&model, 0..FIXED_BYTES as u64))?;
+            prefer_key_of(&head, &mut keys);
+        }
+
+        let put = |mode| self.put_with(&keys, name, plain, plain.len() as u64, &mode);
+        match put(PutMode::Create) {
+            Err(Error::Exists) => Ok(false),
+            Err(Error::Unsupported(_)) => put(PutMode::Overwrite).map(|()| true),
+            stored => stored.map(|()| true),
+        }
     }
 
-    fn put_with(&self, keys: &Keys, name: &str, plain: impl Read, bytes: u64) -> Result<(), Error> {
+    /// The `mode` holds only for a file of one part.
+    fn put_with(
+        &self,
+        keys: &Keys,
+        name: &str,
+        plain: impl Read,
+        bytes: u64,
+        mode: &PutMode,
+    ) -> Result<(), Error> {
         let path = self.address.join(name)?.path;
         let mut stored = seal(plain, name, keys)?;
         let size = PART_BYTES.max(bytes / MAX_PARTS);
@@ -190,13 +205,13 @@ impl Bucket {
         };
 
         let first = next()?;
-        let is_whole = (first.len() as u64) < size;
+        let whole = ((first.len() as u64) < size).then_some(mode);
         let mut clients = self.clients()?;
-        let mut begun = begin_upload(&clients, &path, first.clone(), is_whole);
+        let mut begun = begin_upload(&clients, &path, first.clone(), whole);
         // A bucket with Object Lock needs a checksum, but other servers refuse one.
         if matches!(begun, Err(Error::Invalid(_))) && !clients.has_checksums {
             clients = self.clients_with(true)?;
-            begun = begin_upload(&clients, &path, first.clone(), is_whole);
+            begun = begin_upload(&clients, &path, first.clone(), whole);
         }
         drop(first);
         let Some(mut upload) = begun? else { return Ok(()) };
@@ -272,17 +287,19 @@ impl Bucket {
     }
 }
 
-/// Sends the first part of a file. Returns the upload for its other parts, unless it `is_whole`.
+/// Sends the first part of a file. Returns the upload for its other parts, unless it is `whole`.
 fn begin_upload(
     clients: &Clients,
     path: &Path,
     first: Bytes,
-    is_whole: bool,
+    whole: Option<&PutMode>,
 ) -> Result<Option<Box<dyn MultipartUpload>>, Error> {
-    if is_whole {
+    if let Some(mode) = whole {
         let is_small = first.len() as u64 <= 4 * SLOWEST_BYTES_PER_S;
         let client = if is_small { &clients.quick } else { &clients.parts };
-        return clients.finish(client.put(path, first.into())).map(|_| None);
+        return clients
+            .finish(client.put_opts(path, first.into(), mode.clone().into()))
+            .map(|_| None);
     }
 
     let mut upload = clients.finish(clients.parts.put_multipart(path))?;

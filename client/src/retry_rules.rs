@@ -268,6 +268,7 @@ impl From<OperationError> for AttemptError {
             | OperationError::AlreadyLeads { .. }
             | OperationError::NoSuccessor
             | OperationError::Elsewhere { .. }
+            | OperationError::Refused { .. }
             | OperationError::CannotLeave { .. }
             | OperationError::NoSnapshot { .. }
             | OperationError::NotQuarantined { .. }

@@ -58,7 +58,7 @@ archive:
 restore:
   from: ""           # s3://BUCKET/PREFIX, or its archive.name
   until: ""          # an entry or a time; by default, its end
-  replaces: ""       # with a bucket: the id of the old cluster, which then stops if it comes back. Not for a test
+  replaces: ""       # with a bucket: the id of the old cluster, which stops for good. A test has none, and another archive.bucket
 
 # For the Prometheus Operator: a PodMonitor, and the alert rules.
 prometheus:

@@ -217,17 +217,36 @@ def test_restore_lists_later_effects_and_lets_single_ones_go(tmp_path: Path) -> 
         old.outrigger("effects", "release", first)
         old.outrigger("effects", "drop", second)
         old.shows("SELECT count(*) FROM outrigger_effects", 1)
-        assert [it[1] for it in old.charges()[4:]] == ["1"]
-        old.call("pay", order=4, cents=6)
-        [other] = [it for it in old.outrigger("effects").splitlines() if "OTHER ARGUMENTS" in it]
-        old.outrigger("effects", "drop", other.split()[0])
-        old.outrigger("effects", "free-key", other.split()[0])
-        old.outrigger("effects", "resume")
+
+        # The bank knows both keys from the old cluster, which has had the second one only after the moment.
+        for order in 2, 4:
+            with pytest.raises(InvalidValue, match="other arguments"):
+                old.call("pay", order=order, cents=6)
+        assert "--old-cluster-is-off" in old.outrigger("effects", "resume", code=1)
+        old.outrigger("effects", "resume", "--old-cluster-is-off")
         old.call("pay", order=4, cents=5)
-        until(lambda: len(old.charges()) == 7)
-        assert {tuple(it) for it in old.charges()} == {tuple(it) for it in before}
-        with pytest.raises(InvalidValue, match="other arguments"):
-            old.call("pay", order=2, cents=6)  # The bank knows this key from the old cluster.
+        old.call("pay", order=5, cents=5)
+        old.shows("SELECT count(*) FROM outrigger_effects", 0)
+        assert [it[1] for it in old.charges()[4:]] == ["5"]
+
+        [key] = [it["id"] for it in later if json.loads(it["args"])["order"] == 4]
+        old.outrigger("effects", "free-key", key)
+        old.call("pay", order=4, cents=6)
+        until(lambda: len(old.charges()) == 6)
+        old.outrigger("save", backup := str(tmp_path / "backup"))
+        old.outrigger("purge")
+        assert old.column("SELECT count(args) + count(outcome) FROM outrigger_later_effects") == [0]
+
+    # The next restore does not ask to settle them again, but repeats none of them.
+    (tmp_path / "data").rename(tmp_path / "lost-too")
+    with old.running(3, "--load", backup):
+        assert (
+            json.loads(old.outrigger("effects", "after-restore", "--output=json"))["effects"] == []
+        )
+        old.outrigger("effects", "resume", "--old-cluster-is-off")
+        old.call("pay", order=1, cents=5)
+        old.shows("SELECT count(*) FROM outrigger_effects", 0)
+        assert len(old.charges()) == 6
 
 
 def test_dry_run_meets_earlier_data_and_names_what_it_has_not_tried(tmp_path: Path) -> None:

@@ -1,7 +1,6 @@
 """Archives and backups in a real S3 server. The long form: BUCKET_KILLS=20 BUCKET_MIB=1000 BUCKET_LOST_S=3 BUCKET_OUTAGE_S=600."""
 
 import contextlib
-import json
 import os
 import re
 import shutil
@@ -16,7 +15,7 @@ from pathlib import Path
 
 import pytest
 from support import s3_server
-from support.archived_site import PROGRAM, VALUE, Site, family, read_of
+from support.archived_site import LOOK_INTERVAL, PROGRAM, VALUE, Site, family, read_of
 from support.s3_server import SECRET, Server
 
 pytestmark = [
@@ -31,7 +30,9 @@ MIB = int(os.environ.get("BUCKET_MIB", "12"))
 # By default, it allows for a busy machine.
 LOST_S = float(os.environ.get("BUCKET_LOST_S", "60"))
 OUTAGE_S = float(os.environ.get("BUCKET_OUTAGE_S", "0"))
+IDLE_S = float(os.environ.get("BUCKET_IDLE_S", "3"))
 MOST_MB = 200
+MOST_REQUESTS_A_DAY = 5000
 
 
 @pytest.fixture(scope="module")
@@ -99,7 +100,7 @@ def test_lost_machine_comes_back_and_grows_to_three(site: Site, s3: Server) -> N
     assert "begins no new cluster" in site.run(*site.command(0), code=2)
     shutil.rmtree(site.folder / "node0")
     site.run("new-key", "--archive", "key")
-    site.start(0, "--load", site.url)
+    site.start(0, "--load", site.url, "--replaces", old)
     assert "Loading the state after entry" in site.log() and "may lack" not in site.log()
     kept = site.rows("--data=node0")
     lost_s = killed - min([killed, *site.acknowledged[len(kept) :]])
@@ -126,20 +127,11 @@ def test_lost_machine_comes_back_and_grows_to_three(site: Site, s3: Server) -> N
 
     with site.load():
         for node in (1, 2):
-            site.start(
-                node,
-                "--join-token",
-                site.ask("token", "join").split()[0],
-                f"--join=127.0.0.1:{site.base}",
-            )
+            site.join(node)
         site.shows(lambda: site.ask("members").count(" voter") == 3)
         for _ in range(KILLS):
             site.await_writes()
-            leader = next(
-                it
-                for it in range(3)
-                if json.loads(site.ask("status", "--output=json", node=it))["role"] == "leader"
-            )
+            leader = next(it for it in range(3) if site.leads(it))
             site.kill(leader)
             site.await_writes()
             site.start(leader, f"--join=127.0.0.1:{site.base + 10 * ((leader + 1) % 3)}")
@@ -173,7 +165,8 @@ def test_lost_machine_comes_back_and_grows_to_three(site: Site, s3: Server) -> N
     # The first answer to the first listing breaks off.
     broken = iter(["half"])
     s3.fault = lambda _, path: next(broken, None) if "list-type" in path and old in path else None
-    site.start(3, "--load", f"{site.url}/{old}")
+    source, site.url = f"{site.url}/{old}", f"{site.url}-test"
+    site.start(3, "--load", source)
     assert f"{new} ends later" in site.log(3)
 
 
@@ -258,10 +251,24 @@ def test_large_data_goes_up_and_comes_back_in_little_memory(site: Site, s3: Serv
     s3.fault = lambda method, path: (
         next(breaks, None) if method == "GET" and ".backup" in path else None
     )
-    site.start(0, "--load", site.url)
+    source, site.url = site.url, f"{site.url}-again"
+    site.start(0, "--load", source)
     assert site.rows(*select, select=digest) == rows and rows[0][0] == MIB // 4 * 4096
     print(f"{MIB} MiB; the most MB of each process: {peaks}")
     assert any("uploadId" in path for _, path in s3.requests) and max(peaks.values()) <= MOST_MB
+
+
+def test_idle_cluster_makes_few_requests(site: Site, s3: Server) -> None:
+    del site.plain[LOOK_INTERVAL]
+    site.patience_s += IDLE_S
+    site.start_archived(0)
+    first, ends = len(s3.requests), time.monotonic() + IDLE_S
+    site.shows(lambda: time.monotonic() >= ends)
+
+    requests = s3.requests[first:]
+    print(f"{len(requests)} requests in {IDLE_S} s")
+    # The last entries of its start, and one request of each periodic kind, may fall into any time.
+    assert len(requests) <= MOST_REQUESTS_A_DAY * IDLE_S / 86_400 + 4, requests
 
 
 def test_dev_loads_a_bucket_into_a_new_directory(site: Site, s3: Server) -> None:

@@ -333,7 +333,7 @@ def settle_lost_commands(books: Books) -> Counter[str]:
 
 def test_books_are_right_after_a_restore(tmp_path: Path, counts: Counter[str]) -> None:
     checklist = steps(*RESTORE)
-    assert [number for number, commands in checklist.items() if not commands] == [1, 4, 6, 7]
+    assert [number for number, commands in checklist.items() if not commands] == [2, 4]
     seed = SEED if DRAWN_INPUTS else 1
 
     with naming_the_seed(), Bank(seed).running() as bank, contextlib.ExitStack() as stack:
@@ -342,19 +342,21 @@ def test_books_are_right_after_a_restore(tmp_path: Path, counts: Counter[str]) -
         before_the_restore = len(bank.requests)
         stack.enter_context(books.running(1, f"--load={tmp_path}/old-archive", f"--until={moment}"))
 
-        # The bank drops ids that it knows, so step 3 keeps each effect. Step 7 has no erasure.
+        # The bank drops ids that it knows, so no effect is dropped. There is no erasure to repeat.
         for number, commands in checklist.items():
-            if number == 1 and "old-archive" in books.outrigger("status"):
-                books.outrigger("save", "--forget", "old-archive")
-            elif number == 4:
+            if number == 2:
                 counts += settle_lost_commands(books)
                 assert bank.requests[before_the_restore:] == []
-            elif number == 6:
+            elif number == 4:
+                if "old-archive" in books.outrigger("status"):
+                    books.outrigger("save", "--forget", "old-archive")
                 stack.enter_context(archiving(books, tmp_path / "new-archive"))
-            elif number == 8:
+            elif number == 5:
                 counts += check_the_books(books)
             for command in commands:
-                type_in(books, command)
+                # An archive in a directory has no note.
+                type_in(books, command.replace("resume", "resume --old-cluster-is-off"))
 
-        known = {it.id for it in bank.requests[:before_the_restore]}
-        assert known & {it.id for it in bank.requests[before_the_restore:]}, "nothing was repeated"
+        with (tmp_path / "later.csv").open() as file:
+            done = {it["id"] for it in csv.DictReader(file) if it["state"] == "done"}
+        assert done and not done & {it.id for it in bank.requests[before_the_restore:]}

@@ -233,7 +233,7 @@ def check_work_goes_on(site: Any, recording: Any, way: str) -> None:
     """Effects and workflows end as they did under their release, with the same ids. New commands run."""
     if recording.finished:
         if way == "load":
-            site.control("effects", "resume")
+            site.control("effects", "resume", "--old-cluster-is-off")
         assert old_data.finish_work(site, recording) == recording.finished
 
     if recording.has_tables():

@@ -1,17 +1,19 @@
 """Neither an old cluster, nor an old branch, nor a second archiver takes the history of a service away."""
 
 import contextlib
+import itertools
 import json
 import shutil
 import subprocess
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from urllib.error import HTTPError
 from urllib.request import urlopen
 
 import pytest
 from support import s3_server
-from support.archived_site import Site
+from support.archived_site import PROGRAM, Site
 from support.s3_server import Server
 
 from outrigger import AppClient, Transaction, Unavailable
@@ -59,6 +61,7 @@ def s3(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 @pytest.fixture
 def site(s3: Server, request: pytest.FixtureRequest) -> Iterator[Site]:
     s3.fault = lambda *_: None
+    s3.ignores_conditions = False
     with contextlib.ExitStack() as stack:
         site = Site(stack, s3, request.node.name[5:20])
         write_program(site, FIRST)
@@ -71,19 +74,12 @@ def write_program(site: Site, migrations: dict[str, str]) -> None:
     )
 
 
-def start_archived(site: Site, node: int, *flags: str) -> str:
-    """Returns the id of its cluster."""
-    site.start(node, *flags)
-    site.shows(lambda: "Saved and tried" in site.log(node))
-    return str(json.loads(site.ask("status", "--output=json", node=node))["cluster"])
-
-
 def files_of(site: Site, s3: Server, kind: str = "") -> list[str]:
     return [it for it in s3.files(site.url.removeprefix("s3://")) if kind in it]
 
 
 def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Server) -> None:
-    old = start_archived(site, 0)
+    old = site.start_archived(0)
     site.run("--data=node0", "call", "pay")
     site.kill(0)
     source = ("--load", f"{site.url}/{old}")
@@ -93,7 +89,7 @@ def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Se
     # The old hosts do not know the newest key.
     old_keys = (site.folder / "key").read_text()
     site.run("new-key", "--archive", "key")
-    new = start_archived(site, 1, *source, "--replaces", old)
+    new = site.start_archived(1, *source, "--replaces", old)
     site.kill(1)
     all_keys = (site.folder / "key").read_text()
     (site.folder / "key").write_text(old_keys)
@@ -108,7 +104,8 @@ def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Se
         urlopen(f"http://127.0.0.1:{site.base + 3}/readyz?exclude=room")
     site.shows(lambda: files_of(site, s3, "stopped"))
     (site.folder / "key").write_text(all_keys)
-    assert "replaced: " in site.ask("sql", "--write", "DELETE FROM accounts")
+    refusal = site.ask("sql", "--write", "DELETE FROM accounts")
+    assert f"Use the cluster {new}" in refusal and "may have succeeded" not in refusal
     assert site.rows("--data=node0", select="SELECT count(*) FROM accounts") == [[0]]
 
     # The fence needs no bucket any more, and is in each snapshot.
@@ -127,18 +124,40 @@ def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Se
     assert "another note" in site.ask("resume", "--overrule", "typo")
     site.run("--data=node0", "resume", "--overrule", note)
     site.run("--data=node0", "call", "pay")
-    site.shows(lambda: (site.folder / "paid").exists() and not files_of(site, s3, "successor"))
-    site.shows(lambda: not files_of(site, s3, "stopped"))
+    site.shows(lambda: (site.folder / "paid").exists())
+    site.shows(lambda: not files_of(site, s3, f"{old}/s"))
+
+    # So the successor stops in turn.
+    site.launch(1)
+    site.shows(lambda: "before the restore go on" in site.ask("status", "--check", node=1))
 
     site.url += "-again"
     site.start(2, "--load", "fenced.backup")
     site.run("--data=node2", "call", "pay")
 
 
-def test_restore_without_the_flag_and_a_forged_note_stop_nobody(site: Site, s3: Server) -> None:
-    old = start_archived(site, 0)
-    new = start_archived(site, 1, "--load", site.url)
-    assert f"add --replaces {old}" in site.log(1)
+def test_restore_that_names_nothing_or_fails_its_checks_stops_nobody(
+    site: Site, s3: Server
+) -> None:
+    old = site.start_archived(0)
+    site.run("save", "--data=node0", "single.backup")
+    for flags, cause in [
+        (["--load", site.url], f"--replaces {old}"),
+        (["--load", "single.backup"], f"--replaces {old}"),
+        (["--load", site.url, "--replaces", old, "--until=9h"], "restores"),
+        (["--load", site.url, "--replaces", old, "--state-machine-flags=--typo"], "--typo"),
+    ]:
+        assert cause in site.run(*site.command(1, *flags, verb="new-cluster"), code=2)
+    assert not files_of(site, s3, "successor")
+
+    # A copy for a test, whose operator later gives it the prefix of production.
+    url, site.url = site.url, f"{site.url}-test"
+    site.start(1, "--load", url)
+    assert "--old-cluster-is-off" in site.run("--data=node1", "effects", "resume", code=1)
+    site.kill(1)
+    site.url = url
+    new = site.start_archived(1)
+    site.shows(lambda: files_of(site, s3, f"{new}/"))
 
     s3.write(
         f"{site.url.removeprefix('s3://')}/{old}/successor", json.dumps({"cluster": old}).encode()
@@ -150,34 +169,106 @@ def test_restore_without_the_flag_and_a_forged_note_stop_nobody(site: Site, s3: 
     site.run("--data=node0", "status", "--check", code=1)
     site.run("--data=node0", "call", "pay")
 
+    # The flag also works afterwards.
+    s3.delete(f"{site.url.removeprefix('s3://')}/{old}/successor")
+    site.kill(1)
+    site.start(1, "--replaces", old)
+    site.shows(lambda: "WRITES FAIL: replaced: " in site.ask("status", "--check"))
 
-def test_cluster_that_still_writes_is_replaced_only_at_a_named_moment(
+
+def test_cluster_that_takes_writes_is_replaced_only_on_request_and_loses_none(
     site: Site, s3: Server
 ) -> None:
-    old = start_archived(site, 0)
-    has_written = threading.Event()
-
-    def write_during_the_download(method: str, path: str) -> None:
-        if (
-            method == "GET"
-            and ".backup" in path.split("?", maxsplit=1)[0]
-            and not has_written.is_set()
-        ):
-            has_written.set()
-            before = files_of(site, s3)
-            site.run("--data=node0", "call", "pay")
-            site.shows(lambda: files_of(site, s3) != before)
-
-    s3.fault = write_during_the_download
+    (site.folder / "app.py").write_text(PROGRAM)
+    old = site.start_archived(0)
     unpack = ("unpack", site.url, "unpacked", "--replaces", old)
-    assert "still grows" in site.run(*unpack, code=2)
-    assert not files_of(site, s3, "successor")
-    site.run(*unpack, "--until=0s")
-    assert files_of(site, s3, "successor")
+    with site.load(ends_badly=True):
+        site.await_writes()
+        assert "still grows" in site.run(*unpack, code=2)
+        assert not files_of(site, s3, "successor")
+        assert "is read again" in site.run(*unpack, "--until=0s")
+
+    # As the chart does.
+    new = site.start_archived(1, "--load", "unpacked")
+    assert len(site.rows("--data=node1")) >= len(site.acknowledged)
+    assert f"Use the cluster {new}" in site.ask("status", "--check")
+    site.run("--data=node1", "effects", "resume")
+
+
+def test_provider_without_conditional_writes_is_found_out(site: Site, s3: Server) -> None:
+    old = site.start_archived(0)
+    site.kill(0)
+
+    def restore(node: int) -> str:
+        flags = ("--load", f"{site.url}/{old}", "--replaces", old, "--until=0s")
+        return site.run(*site.command(node, *flags, verb="new-cluster"), code=None)
+
+    # Both have seen no note before either writes one.
+    both, arrived = threading.Barrier(2), itertools.count()
+    s3.ignores_conditions = True
+
+    def wait_for_the_other(method: str, path: str) -> None:
+        if method == "PUT" and "successor" in path and next(arrived) < 2:
+            both.wait(60)
+
+    s3.fault = wait_for_the_other
+    with ThreadPoolExecutor() as pool:
+        outputs = list(pool.map(restore, [1, 2]))
+
+    [winner] = [it for it in outputs if "begins a cluster" in it]
+    assert "ignores conditional writes" in winner
+    assert any("another restore" in it for it in outputs), outputs
+
+
+def test_only_a_gap_lets_effects_wait_for_the_bucket(site: Site, s3: Server) -> None:
+    paid = site.folder / "paid"
+    (site.folder / "open").touch()
+    site.start_archived(0)
+    for node in 1, 2:
+        site.join(node)
+    site.shows(lambda: site.ask("members").count(" voter") == 3)
+
+    def pay_once() -> int:
+        """Returns how many were paid before."""
+        before = len(paid.read_text().split()) if paid.exists() else 0
+        site.run("--data=node0", "--timeout-ms=60000", "call", "pay")
+        return before
+
+    def await_more_than(count: int) -> None:
+        site.shows(lambda: paid.exists() and len(paid.read_text().split()) > count)
+
+    s3.fault = lambda *_: "down"
+    for node in 1, 2, 0, 1:
+        site.nodes[node].terminate()
+        site.nodes[node].wait()
+        site.start(node)
+        await_more_than(pay_once())
+
+    for way_out in "the bucket", "an admin":
+        s3.fault = lambda *_: "down"
+        for node in range(3):
+            site.kill(node)
+        for node in range(3):
+            site.launch(node)
+        site.shows(lambda: "--overrule gap" in site.ask("status", "--check"))
+        before = pay_once()
+
+        # The next leader inherits the doubt.
+        leader = next(it for it in range(3) if site.leads(it))
+        site.kill(leader)
+        site.start(leader)
+        site.shows(lambda: "--overrule gap" in site.ask("status", "--check"))
+        assert len(paid.read_text().split()) == before
+
+        if way_out == "an admin":
+            assert "Success" in site.run("--data=node0", "resume", "--overrule", "gap")
+        else:
+            s3.fault = lambda *_: None
+        await_more_than(before)
 
 
 def test_archive_outlasts_a_second_writer_and_an_emptied_bucket(site: Site, s3: Server) -> None:
-    start_archived(site, 0)
+    site.start_archived(0)
     (first,) = files_of(site, s3, ".backup")
     words = [
         "save",
@@ -218,7 +309,7 @@ def test_old_branch_comes_back_only_by_force(site: Site) -> None:
     git("init", "--quiet")
     git("add", "app.py")
     git("commit", "--message=first")
-    start_archived(site, 0)
+    site.start_archived(0)
     write_program(site, FIRST | {"2_frozen": "ALTER TABLE accounts ADD frozen INTEGER"})
     git("commit", "--all", "--message=second")
     site.run("--data=node0", "upgrade")

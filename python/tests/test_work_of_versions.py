@@ -448,7 +448,7 @@ def test_hold_after_a_restore_uses_up_no_give_up_after(stopped: Service) -> None
         until(lambda: time.time() * 1000 > give_up_ms)
 
         # Its first attempt fails, which would be its last after the deadline.
-        it.outrigger("effects", "resume")
+        it.outrigger("effects", "resume", "--old-cluster-is-off")
         it.shows(EFFECTS, 0)
         assert it.column(NOTES) == ["reached"]
 

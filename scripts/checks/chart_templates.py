@@ -143,6 +143,13 @@ class Chart(unittest.TestCase):
         self.assertNotIn("shop-archive", job)
         self.refused("needs archive.secret", values, {})
 
+    def test_restore_below_the_old_prefix_names_what_it_replaces(self) -> None:
+        old = "0123456789abcdef" * 2
+        for source in "s3://backups/shop", f"s3://backups/shop/{old}/":
+            values = OWN_SECRETS | {"archive": BUCKET, "restore": {"from": source}}
+            self.refused("set restore.replaces", values, {})
+            self.assertIn(old, self.render(values | {"restore": {"from": source, "replaces": old}}, {}))
+
     def test_argo_cd_never_deletes_the_archive(self) -> None:
         self.assertIn("Prune=false,Delete=false", self.render(OWN_SECRETS | {"archive": {"enabled": True}}))
 

@@ -152,9 +152,14 @@ long_bucket() {
   local server
   program_from_conda minio minio-server
   for server in weed minio; do
-    S3_SERVER=$server BUCKET_KILLS=20 BUCKET_MIB=200 python_tests python/tests/test_bucket.py || return 1
+    S3_SERVER=$server BUCKET_KILLS=20 BUCKET_MIB=200 BUCKET_IDLE_S=180 python_tests python/tests/test_bucket.py || return 1
   done
   counted "SeaweedFS and MinIO, each with 20 killed leaders and 200 MiB"
+}
+
+long_restores() {
+  SEEDS=500 tests drawn_restores && counted "500 simulated histories" &&
+    JUDGE_INPUTS=5000 JUDGE_SEED=$seed python_tests -s python/tests/test_drawn_restores.py
 }
 
 long_web_service() {

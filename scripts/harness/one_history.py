@@ -117,7 +117,7 @@ def old_hosts(shop: Shop, old: list[Host], new: list[Host], callers: list[str]) 
 
     shop.list_hosts(new)
     restore = ["--restore", "--replaces", status["cluster"]]
-    shop.deploy("a plan without the flag", "--restore", "--dry-run", says="add --replaces")
+    shop.deploy("a plan without the flag", "--restore", "--dry-run", code=1, says="--replaces")
     shop.deploy(
         "a moment before the archive",
         *restore,
@@ -166,20 +166,29 @@ def old_hosts(shop: Shop, old: list[Host], new: list[Host], callers: list[str]) 
     shop.deploy("its own id", "--replaces", own, code=1, says="Name the old one")
     note = old[0].shell("outrigger status --all 2>&1 || true").split("--overrule ")[1].split()[0]
     old[0].shell(f"outrigger resume --overrule {note}")
-    late = ["--replaces", status["cluster"]]
     until(
-        "the overruled note is gone",
-        lambda: "end the cluster" in shop.command("deploy", *late, "--dry-run"),
-        limit_s=180,
-        pause_s=5,
-    )
-    shop.deploy("the flag after the restore", *late)
-    until(
-        "the old hosts stop again",
-        lambda: "replaced: " in old[0].shell("outrigger call withdraw 2>&1 || true"),
+        "the new hosts stop in turn",
+        lambda: "replaced: " in new[0].shell("outrigger call withdraw 2>&1 || true"),
         limit_s=180,
         pause_s=1,
     )
+    old[0].shell("outrigger call withdraw")
+
+
+def drill(shop: Shop, hosts: list[Host], staging: Host) -> None:
+    """Production is idle, and the drill has its credentials."""
+    settings = shop.read("outrigger.toml")
+    shop.list_hosts([staging])
+    shop.deploy("a drill with the prefix of production", "--restore", code=1, says="--from")
+    shop.replace("outrigger.toml", "s3://backups/shop", "s3://backups/drill")
+    shop.deploy("a drill", "--restore", "--from=s3://backups/shop", says="holds its effects")
+    shop.command("sql", "SELECT count(*) FROM stock", "--remote")
+    if "--old-cluster-is-off" not in staging.shell("outrigger effects resume 2>&1 || true"):
+        fail("a drill has resumed its effects without a question")
+
+    staging.destroy()
+    shop.write("outrigger.toml", settings)
+    hosts[0].shell("outrigger status --check")
 
 
 def one_history(run: Run, network: Network) -> None:
@@ -207,4 +216,5 @@ def one_history(run: Run, network: Network) -> None:
 
     old_files(shop, old, new[0])
     changed_hosts(shop, old)
+    drill(shop, old, network.add(1)[0])
     old_hosts(shop, old, new, callers)

@@ -419,7 +419,7 @@ class Breakages:
         self.operate("stop")
         self.node.supervised_in.rename(self.run.root / "lost-node")
         self.cluster.start("--load", backup, *program)
-        self.operate("effects", "resume")
+        self.operate("effects", "resume", "--old-cluster-is-off")
         self.operate("upgrade")  # With the same files, it is a planned restart.
         self.await_signs({"OutriggerBackupMissing"}, are_shown=True)
         self.operate("save", "--trial", f"{backup}-2")

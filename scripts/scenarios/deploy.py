@@ -220,6 +220,10 @@ def changes(run: Run, network: Network) -> None:
         fail("a log has a secret")
 
 
+def replacing(shop: Shop) -> list[str]:
+    return ["--restore", "--replaces", shop.read("outrigger.toml").split('"')[1]]
+
+
 def restore(run: Run, network: Network) -> None:
     if not shutil.which("weed"):
         return skip("deploy --restore, which needs weed")
@@ -236,7 +240,7 @@ def restore(run: Run, network: Network) -> None:
         shop.change_code()
         shop.deploy("new code")
         shop.list_hosts(new)
-        shop.deploy("a restore beside the old cluster", "--restore", code=1, says="still grows")
+        shop.deploy("a restore beside the old cluster", *replacing(shop), code=1, says="still grows")
         shop.list_hosts(old)
     last = json.loads(shop.command("status", "--output", "json", "--remote"))["commit_index"]
 
@@ -260,7 +264,8 @@ def restore(run: Run, network: Network) -> None:
     shop.deploy("no secrets", "--restore", code=2, says="production.env")
     shop.variables["OUTRIGGER_SECRETS"] = secrets
     shop.deploy("only new hosts", code=1, says="--restore")
-    shop.deploy("the restore", "--restore", says="holds its effects")
+    shop.deploy("no word about the old cluster", "--restore", code=1, says="--replaces")
+    shop.deploy("the restore", *replacing(shop), says="holds its effects")
     shop.connect(new, token)
     shop.expect("2", "kept")
     shop.count()
@@ -286,7 +291,7 @@ def restore(run: Run, network: Network) -> None:
     )
     shop.deploy("an outdated id", "--restore", code=1, says="goes on to")
     shop.replace("outrigger.toml", first_id, second_id)
-    shop.deploy("the same hosts, which have lost their data", "--restore")
+    shop.deploy("the same hosts, which have lost their data", *replacing(shop))
     shop.connect(new, token)
     shop.command("sql", "SELECT item FROM stock", "--remote", says="load")
     shop.replace("outrigger.toml", shop.read("outrigger.toml").partition("\n")[0], "")

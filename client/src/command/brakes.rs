@@ -9,6 +9,7 @@ use protocol::client::operator::Request;
 use protocol::internal::this_user;
 use protocol::machine::versions::{ProgramStatus, Version};
 use protocol::tables::brakes::{Brakes, Rollback, subject};
+use protocol::tables::lineage::GAP;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -51,7 +52,8 @@ pub(crate) struct Stop {
     /// The work of this version
     #[arg(long, value_name = "VERSION")]
     version: Option<Meant>,
-    /// Take writes again, although a restore has replaced this cluster. `status` shows the note of that restore
+    /// Take writes again, although a restore has replaced this cluster. `status` shows the note of that restore. The successor
+    /// stops in turn. With `gap`: perform effects, although this cluster has not reached its bucket since it was down
     #[arg(long, value_name = "NOTE")]
     overrule: Option<String>,
 }
@@ -154,10 +156,16 @@ impl Stop {
         let request = Request::Overrule { note: note.trim().to_owned(), user: this_user() };
         let was_fenced: bool =
             own_tables::write(client, &request, client.options().timeout).await?;
-        let text = if was_fenced {
-            "Success! This cluster takes writes and performs effects again. It lacks all that its successor has done. If that still runs, stop it now"
-        } else {
-            "Nothing was changed: no note of a restore stops this cluster"
+        let text = match (was_fenced, note.trim() == GAP) {
+            (true, true) => {
+                "Success! This cluster performs effects again. It still stops if it finds the note of a restore"
+            }
+            (true, false) => {
+                "Success! This cluster takes writes and performs effects again. It lacks all that its successor has done. \
+                              That cluster stops once both have reached the bucket, which takes up to a minute. If it still runs, stop it now"
+            }
+            (false, true) => "Nothing was changed: no effect waits for a look at the bucket",
+            (false, false) => "Nothing was changed: no note of a restore stops this cluster",
         };
         Ok(Report::new(text, json!({ "changed": was_fenced })))
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::anyhow;
 use clap::Subcommand;
 use protocol::client::backups::age_text;
 use protocol::client::effects::{EffectsAnswer, EffectsRequest, EffectsStatus, WaitingEffect};
@@ -17,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::error::CliError;
-use super::output::{Format, Report, row, table, utc};
+use super::output::{Format, Report, can_ask, confirms, row, table, utc};
 use super::own_tables::{self, cell};
 use super::rows::RowFormat;
 use super::selection::{self, List, Meant};
@@ -52,9 +53,13 @@ pub(crate) enum Action {
     },
     /// Let a cluster that began with --load perform effects
     ///
-    /// The old cluster may have performed the waiting ones: see `after-restore`. Drop those first that
-    /// must not happen twice.
-    Resume,
+    /// An effect that the archive shows as done ends with that outcome, and is not repeated. The old cluster may have
+    /// begun others: see `after-restore`. Drop those first that must not happen twice.
+    Resume {
+        /// Needed after a restore without --replaces: you have made sure that the old cluster is off, and stays off
+        #[arg(long)]
+        old_cluster_is_off: bool,
+    },
     /// Let one held effect go out, before `resume`
     Release {
         /// As in the list
@@ -102,7 +107,12 @@ pub(super) async fn run(
         Action::List => EffectsRequest::List,
         Action::Retry { id } => EffectsRequest::Retry(id),
         Action::Drop { id } => EffectsRequest::Drop(id),
-        Action::Resume => EffectsRequest::Resume,
+        Action::Resume { old_cluster_is_off } => {
+            if !old_cluster_is_off {
+                check_old_cluster_is_off(client).await?;
+            }
+            EffectsRequest::Resume
+        }
         Action::FreeKey { ids } => return free_keys(client, &ids).await,
         Action::AfterRestore { format } => return later_effects::run(client, format, output).await,
         Action::Release { id } => {
@@ -134,8 +144,7 @@ pub(super) async fn run(
     // The list is useful without these two, and only an admin may read the second.
     let brakes = super::brakes::state(client).await.unwrap_or_default();
     let is_after_restore = answer.status.is_held && request == EffectsRequest::List;
-    let later =
-        if is_after_restore { later_effects::fetch(client).await.ok().flatten() } else { None };
+    let later = if is_after_restore { later_effects::fetch(client).await.ok() } else { None };
     let states = later.iter().flatten().map(|it| (&*it.id, it)).collect();
     let mut lines = vec![text(&request, &answer, &Holds { brakes: &brakes, states, whole })];
     if let Some(Functions { given_up, paused_versions, .. }) = &functions {
@@ -154,6 +163,26 @@ pub(super) async fn run(
     }));
     lines.extend(brakes.warnings(protocol::wall_clock_ms()));
     Ok(Report::new(lines.join("\n"), json))
+}
+
+/// Unless a note stops the old cluster, only the operator can know that.
+async fn check_old_cluster_is_off(client: &Client) -> Result<(), CliError> {
+    let restoration = later_effects::lineage(client).await?.restoration;
+    let listed = ask(client, &EffectsRequest::List).await;
+    let is_held = listed.map_or(restoration.is_some(), |answer| answer.status.is_held);
+    if !is_held || restoration.is_some_and(|it| it.is_successor) {
+        return Ok(());
+    }
+
+    let risk = "restore has not stopped the old cluster, so both could perform the same effects";
+    if can_ask() && confirms(&format!("The {risk}. Is the old cluster off, and does it stay off?"))?
+    {
+        return Ok(());
+    }
+    Err(CliError::Effects(anyhow!(
+        "nothing was changed: the {risk}. If that cluster is off and stays off, or if you want the effects of this copy in a test: \
+         outrigger effects resume --old-cluster-is-off"
+    )))
 }
 
 /// The leader does not list the effects of a paused version, but its tables have them.
@@ -295,13 +324,7 @@ fn cells(effect: &WaitingEffect, is_held: bool, holds: &Holds<'_>) -> Vec<String
     let next = match next_in_ms {
         None => "running".to_owned(),
         _ if is_held => match summary.id.rsplit('-').next().and_then(|id| holds.states.get(id)) {
-            Some(LaterEffect { state, args, .. }) => {
-                // Its receiver would drop it, although it is another request.
-                let is_same = |old: &String| whole.is_none_or(|new| old == new);
-                let other =
-                    if args.as_ref().is_none_or(is_same) { "" } else { ", WITH OTHER ARGUMENTS" };
-                format!("held; {} in the old cluster{other}", state.words())
-            }
+            Some(old) => format!("held; {} in the old cluster", old.state.words()),
             None => "held".to_owned(),
         },
         _ if holds.brakes.stops_effect(&summary.name) => "paused".to_owned(),

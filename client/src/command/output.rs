@@ -5,6 +5,8 @@
 //! name of its field ends in `_hex` and the value is in hexadecimal. A command in the log is
 //! `{"base64": "…"}` instead, as in the machine protocol.
 
+use std::io::{self, IsTerminal, Write};
+
 use crate::{CommandId, Error, KeyValue, List, MemberStatus, Receipt};
 use clap::ValueEnum;
 use protocol::client::log::Line;
@@ -16,6 +18,18 @@ use unicode_width::UnicodeWidthStr;
 
 use super::error::{CliError, LOST_RESULT_EXIT_CODE};
 use super::quoting;
+
+/// Whether a person can answer a question.
+pub(super) fn can_ask() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+pub(super) fn confirms(question: &str) -> Result<bool, CliError> {
+    let mut answer = String::new();
+    let asked = write!(io::stderr(), "{question} [y/N] ");
+    asked.and_then(|()| io::stdin().read_line(&mut answer)).map_err(CliError::Start)?;
+    Ok(["y", "yes"].contains(&&*answer.trim().to_lowercase()))
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::error::CliError;
 use super::input::read_input;
-use super::output::{Format, Report};
+use super::output::{Format, Report, can_ask, confirms};
 use super::rows::{Printer, RowFormat, Style};
 use crate::{Client, Error, MAX_COMMAND_BYTES, Refusal};
 
@@ -137,12 +137,9 @@ impl Sql {
         if self.dry_run {
             let rows = rows_of(try_out().await?)?;
             return rows.report(&format!("Nothing was changed. {}", rows.forecast()), style);
-        } else if !self.yes && io::stdin().is_terminal() && io::stderr().is_terminal() {
+        } else if !self.yes && can_ask() {
             let forecast = rows_of(try_out().await?)?.forecast();
-            let mut answer = String::new();
-            let asked = write!(io::stderr(), "{forecast}. Write? [y/N] ");
-            asked.and_then(|()| io::stdin().read_line(&mut answer)).map_err(CliError::Start)?;
-            if !["y", "yes"].contains(&&*answer.trim().to_lowercase()) {
+            if !confirms(&format!("{forecast}. Write?"))? {
                 return Err(refused("nothing was changed"));
             }
         }

@@ -3,22 +3,33 @@
 //! `new-cluster` takes it, and through that `deploy`. So do `unpack`, and through that the chart, and `--bootstrap if-all-new`.
 
 use std::fs::{self, File};
+use std::io::Write;
+use std::num::NonZeroU128;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Result, anyhow, bail};
+use bucket::{Address, Bucket};
 use clap::Args;
+use protocol::internal::this_user;
 
-use super::places::open_archive;
-use super::scratch::source_of_load;
-use super::succession::{self, Replaced};
+use super::loading::Load;
+use super::places::{self, open_archive};
+use super::succession;
+use super::succession::prefix::Prefix;
+use super::succession::takeover::{Request, Takeover};
 use crate::os::error::usage;
+use crate::os::files::replace_with;
 use crate::os::output::succeed_with;
 use crate::os::{git, sweeper};
-use crate::supervisor::Programs;
+use crate::supervisor::{Programs, create_directory};
+
+/// In the directory of a node, from before the first note until the cluster has begun: the id that the notes name.
+pub(crate) const SUCCESSOR_FILE: &str = "successor";
+/// In the directory of `unpack`: the same, for a restore that is complete.
+const ID_FILE: &str = "cluster-id";
 
 /// What an operator wants to restore.
-#[derive(Debug)]
 pub(crate) struct Restore<'a> {
     /// A backup, an archive, or the directory of a stopped node.
     pub(crate) source: &'a Path,
@@ -26,24 +37,103 @@ pub(crate) struct Restore<'a> {
     pub(crate) until: Option<&'a str>,
     /// The clusters that this restore ends.
     pub(crate) replaces: &'a [String],
+    /// The setting `archive` of the new cluster, if that is known.
+    pub(crate) target: Option<Bucket>,
     /// What will run on the data, if that is known.
     pub(crate) programs: Option<&'a Programs>,
 }
 
-impl Restore<'_> {
-    /// Returns what `raft` must load. What is fetched or unpacked is written below `directory`.
-    pub(crate) fn fetch(&self, directory: &Path) -> Result<PathBuf> {
-        let replaced = Replaced::check(self.source, self.replaces)?;
-        let fetched = source_of_load(self.source, (self.until, self.programs), directory)?;
+/// The data with which a cluster begins.
+pub(crate) struct Fetched {
+    /// What `raft` must load.
+    pub(crate) path: PathBuf,
+    /// The id that the cluster must have, because the notes of the old clusters name it.
+    pub(crate) successor: Option<String>,
+}
 
-        // The note comes last, so that a restore that fails stops no cluster.
-        let end_old = || replaced.map_or(Ok(()), |replaced| replaced.end(self.until.is_some()));
-        let done = raft::process::check_source(&fetched).map_err(usage).and_then(|()| end_old());
-        if done.is_err() && fetched != self.source {
-            // Nobody will load this copy, which is not encrypted.
-            drop(fs::remove_file(&fetched).or_else(|_| fs::remove_dir_all(&fetched)));
+/// Returns the id that an earlier attempt at a restore into this directory has drawn.
+pub(crate) fn earlier_id(directory: &Path) -> Option<String> {
+    read_id(&directory.join(SUCCESSOR_FILE))
+}
+
+/// Keeps it for the next attempt.
+pub(crate) fn keep_id(directory: &Path, id: &str) -> Result<()> {
+    create_directory(directory)?;
+    write_id(&directory.join(SUCCESSOR_FILE), id)
+}
+
+pub(crate) fn draw_id() -> String {
+    format!("{:032x}", rand::random::<NonZeroU128>())
+}
+
+fn read_id(file: &Path) -> Option<String> {
+    fs::read_to_string(file).ok().filter(|id| places::is_id(id))
+}
+
+fn write_id(file: &Path, id: &str) -> Result<()> {
+    let written = replace_with(file, |new| new.write_all(id.as_bytes()));
+    written.map_err(|error| anyhow!("cannot write {}: {error}", file.display()))
+}
+
+impl Restore<'_> {
+    /// What is fetched or unpacked is written below `directory`.
+    pub(crate) fn fetch(&self, directory: &Path) -> Result<Fetched> {
+        if let Some(id) = read_id(&self.source.join(ID_FILE)) {
+            raft::process::check_source(self.source).map_err(usage)?;
+            return Ok(Fetched { path: self.source.to_owned(), successor: Some(id) });
         }
-        done.map(|()| fetched)
+
+        let mut copy = None;
+        let fetched = self.take_over(directory, &mut copy);
+        if let Some(copy) = copy.filter(|copy| fetched.is_err() && copy != self.source) {
+            // Nobody will load this copy, which is not encrypted.
+            drop(fs::remove_file(&copy).or_else(|_| fs::remove_dir_all(&copy)));
+        }
+        fetched
+    }
+
+    /// All that can be checked comes before the first note, so that a mistake stops no cluster. `copy` gets what has been written.
+    fn take_over(&self, directory: &Path, copy: &mut Option<PathBuf>) -> Result<Fetched> {
+        let load = Load::new(self.source, self.until, self.programs)?;
+        let mut keep = |path: PathBuf| {
+            let checked = raft::process::check_source(copy.insert(path.clone()));
+            checked.map(|()| path).map_err(usage)
+        };
+
+        let archive = load.archive()?;
+        let whole = match &archive {
+            Some(archive) => load.check(archive).map(|()| None)?,
+            None => Some(keep(load.fetch(directory)?)?),
+        };
+        let in_bucket = archive.as_ref().filter(|_| Address::is_meant(self.source));
+        let source = in_bucket.map(|archive| succession::prefix_of(archive.place())).transpose()?;
+        let request = Request {
+            source: source.as_ref().and_then(|(prefix, id)| Some((prefix as _, id.as_deref()?))),
+            target: self.target.as_ref().map(|prefix| prefix as &dyn Prefix),
+            replaces: self.replaces,
+            has_moment: self.until.is_some(),
+            earlier_id: earlier_id(directory),
+            new_id: draw_id(),
+        };
+        let takeover = Takeover::check(request).map_err(usage)?;
+
+        // The prefix may have more folders later, and each reading needs a new listing.
+        let place = archive.as_ref().map_or(self.source, |archive| archive.place());
+        let mut read = || {
+            whole.clone().map_or_else(|| keep(load.unpack(&open_archive(place)?, directory)?), Ok)
+        };
+        let Some(takeover) = takeover else {
+            return Ok(Fetched { path: read()?, successor: None });
+        };
+
+        keep_id(directory, &takeover.successor)?;
+        let path = takeover.run(&this_user(), read).map_err(|error| {
+            anyhow!(
+                "{error}\nThis restore is not complete, but may have stopped the old cluster. Repeat it. \
+                 To let that cluster go on instead, follow its `outrigger status`"
+            )
+        })?;
+        Ok(Fetched { path, successor: Some(takeover.successor) })
     }
 }
 
@@ -74,9 +164,11 @@ pub(crate) fn unpack(Unpack { archive, directory, until, replaces }: &Unpack) ->
     open_archive(archive).map_err(usage)?;
 
     let work = sweeper::private_directory_in(parent, "unpack").map_err(failed)?;
-    let restore = Restore { source: archive, until: until.as_deref(), replaces, programs: None };
-    let unpacked = restore.fetch(work.path())?;
+    let until = until.as_deref();
+    let restore = Restore { source: archive, until, replaces, target: None, programs: None };
+    let Fetched { path: unpacked, successor } = restore.fetch(work.path())?;
     assert!(unpacked.starts_with(work.path()), "an archive is written below the directory");
+    successor.map_or(Ok(()), |id| write_id(&unpacked.join(ID_FILE), &id))?;
 
     fs::set_permissions(&unpacked, work.path().metadata()?.permissions()).map_err(failed)?;
     fs::rename(unpacked, &directory).map_err(failed)?;

@@ -1,4 +1,4 @@
-//! The past of a cluster, from its archive: as the source of `--load`, or as a scratch node.
+//! The past of a cluster, from its archive, as a scratch node.
 //!
 //! A scratch node is `raft` and the state machine in a temporary directory. It has no `member`, and a key
 //! of its own, so it meets no other node. It takes no command, fires no timer, and performs no effect.
@@ -24,18 +24,16 @@ use raft_client::{Client, Credentials, KeyFile, Options};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::backups::succession::{self, Folders};
-use crate::backups::{later_effects, places};
 use crate::os::error::usage;
 use crate::os::output::eprint_line;
 use crate::os::waiting::runtime;
 use crate::os::{logs, sweeper};
 use crate::supervisor::children::signal_group;
 use crate::supervisor::cluster_readiness::CatchUp;
-use crate::supervisor::{Bootstrap, FETCHED, NodeSettings, Programs, create_directory};
+use crate::supervisor::{Bootstrap, NodeSettings, Programs};
 
 /// In the directory of the node or the cluster that loads it. `raft` removes it after the load.
-const RESTORED: &str = "from-archive";
+pub(super) const RESTORED: &str = "from-archive";
 const RAFT_FLAGS: &str = "--raft-port 0 --http-port 0 --client-auth all --unsafe-no-fsync \
     --compare-interval-ms 0 --segment-mib 16 --min-free-mib 0 --snapshot-floor-mib 65536";
 /// A command that the cluster has given time needs that time here, too.
@@ -65,53 +63,6 @@ pub(crate) fn without_program() -> Programs {
     Programs { state_machine_flags, program, ..Programs::default() }
 }
 
-/// Returns what `raft` must load for `--load source --until moment`. An archive is written below
-/// `directory`. It is refused if it needs a program, and the `programs` lack one.
-pub(crate) fn source_of_load(
-    source: &Path,
-    (until, programs): (Option<&str>, Option<&Programs>),
-    directory: &Path,
-) -> Result<PathBuf> {
-    let restored = directory.join(RESTORED);
-    let archive = places::find_archive(source).map_err(usage)?;
-    let Some(archive) = archive else {
-        let text = format!(
-            "--until needs an archive of `outrigger save --archive`, and {} is none",
-            source.display()
-        );
-        return if until.is_some() {
-            Err(usage(text))
-        } else {
-            places::backup_file(source, &directory.join(FETCHED))
-        };
-    };
-    let until =
-        until.map(str::parse).transpose().map_err(|error| usage(format!("--until: {error}")))?;
-    check_neighbours(source, until)?;
-    drop(fs::remove_dir_all(&restored));
-    fill_at_once(&restored, |into| restore(&archive, until, programs, into))?;
-    Ok(restored)
-}
-
-/// The directory gets its name only when it is whole, so an interruption leaves nothing of the data.
-fn fill_at_once(directory: &Path, fill: impl FnOnce(&Path) -> Result<()>) -> Result<()> {
-    let parent = directory.parent().context("it needs a directory")?;
-    let failed = |error| anyhow!("cannot write {}: {error}", directory.display());
-    create_directory(parent).map_err(failed)?;
-
-    // No sweeper runs after a power failure.
-    for item in fs::read_dir(parent).map_err(failed)?.flatten() {
-        if item.file_name().as_encoded_bytes().starts_with(b"outrigger-load-") {
-            drop(fs::remove_dir_all(item.path()));
-        }
-    }
-
-    let new = sweeper::private_directory_in(parent, "load").map_err(failed)?;
-    fill(new.path())?;
-    fs::rename(new.path(), directory).map_err(failed)?;
-    fs::File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)
-}
-
 /// Says which state was taken from an archive.
 pub(crate) fn tell(verb: &str, moment: &Restored, wanted: Option<Moment>) {
     eprint_line(&format!("{verb} {}.", in_words(moment, wanted)));
@@ -138,53 +89,6 @@ fn warn_of_end(restored: &Restored, wanted: Option<Moment>) {
     eprint_line(&format!(
         "warning: the archive ends {when}. If the cluster took writes in that time, they are missing"
     ));
-}
-
-/// Names another folder below the same prefix, if that is probably the one that was meant.
-fn check_neighbours(source: &Path, until: Option<Moment>) -> Result<()> {
-    let Ok((prefix, Some(own))) = succession::prefix_of(source) else { return Ok(()) };
-    let Ok(folders) = Folders::below(&prefix) else { return Ok(()) };
-    let address = prefix.address();
-
-    if let Some(moment) =
-        until.filter(|it| folders.0.get(&own).is_some_and(|own| !own.reaches(*it)))
-        && let Some(other) = folders.with(moment)
-    {
-        bail!(usage(format!(
-            "this archive does not reach that moment, but {address}/{other} does. Load that one"
-        )));
-    } else if let Some((later, end)) = folders.later_than(&own) {
-        eprint_line(&format!(
-            "warning: {address}/{later} ends later, at about {end}. That may be a copy for a test. Otherwise this restore lacks \
-             the writes since then: empty its directory, and load that archive"
-        ));
-    }
-    Ok(())
-}
-
-fn restore(
-    archive: &Archive,
-    until: Option<Moment>,
-    programs: Option<&Programs>,
-    into: &Path,
-) -> Result<()> {
-    let restored = archive.restore(until, into).map_err(usage)?;
-    if restored.machine == PROGRAM_TYPE
-        && let Some(programs) = programs
-        && programs.title().is_none()
-        && programs.state_machine_flags.is_empty()
-    {
-        let command = state_machine::needed_command(into).map(|words| words.join(" ".as_ref()));
-        let command = command.as_ref().map_or("PROGRAM".into(), |it| it.to_string_lossy());
-        let alone = if restored.has_all_results {
-            ". To read its tables without it, use `outrigger as-of`"
-        } else {
-            ""
-        };
-        bail!(usage(format!("the cluster of this archive ran a program: add -- {command}{alone}")));
-    }
-    tell("Loading", &restored, until);
-    later_effects::note(archive, &restored, into)
 }
 
 fn in_words(restored: &Restored, wanted: Option<Moment>) -> String {

@@ -1,7 +1,5 @@
 //! What the bucket says about a deployment: no new cluster begins beside an archive, and a restore takes the right one.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use protocol::client::archive::Point;
 use protocol::client::log::Moment;
@@ -10,13 +8,8 @@ use super::hosts::{Host, each};
 use super::messages::{BucketAccess, Request};
 use super::setup::{self, Founding};
 use super::{Deployment, say};
-use crate::backups::succession::{self, Folder, Folders};
-use crate::os::waiting::pause;
-
-/// An archive that has ended so recently may be that of a cluster that still runs.
-const RECENT_MS: u64 = 120_000;
-/// A cluster with writes adds to its archive within this time.
-const GROWTH_TIME: Duration = Duration::from_secs(5);
+use crate::backups::succession::folders::{Folder, Folders};
+use crate::backups::succession::takeover;
 
 /// The bucket that the project names.
 struct Bucket {
@@ -49,16 +42,8 @@ impl Deployment<'_> {
 
         let host = &mut self.hosts[at];
         let own = host.facts.cluster.clone().unwrap_or_default();
-        ensure!(
-            !replaces.contains(&own),
-            "--replaces names {own}, which is the cluster of these hosts. Name the old one"
-        );
-        let mut archives = bucket.list(host)?;
-        archives.0.remove(&own);
-        archives.check_replaced(replaces)?;
-
-        let lacks_note = |id: &&String| archives.0[*id].replaced_ms.is_none();
-        self.unreplaced = replaces.iter().filter(lacks_note).cloned().collect();
+        let archives = bucket.list(host)?;
+        self.unreplaced = takeover::check_late(&archives, &own, replaces, &bucket.access.address)?;
         Ok(())
     }
 
@@ -70,7 +55,13 @@ impl Deployment<'_> {
         let bucket = self.bucket()?;
         let host = self.hosts.iter_mut().find(|host| host.has_cluster());
         let (host, Bucket { access, .. }) = host.zip(bucket).context("no host has the bucket")?;
-        host.tell(&Request::Replace { access, clusters, user: protocol::internal::this_user() })
+        let own = host.facts.cluster.clone().unwrap_or_default();
+        host.tell(&Request::Replace {
+            access,
+            own,
+            clusters,
+            user: protocol::internal::this_user(),
+        })
     }
 
     /// Refuses a deployment that would end an archive by mistake, mix two archives, or restore the wrong one.
@@ -89,16 +80,28 @@ impl Deployment<'_> {
             Some((_, Founding { restores: None, .. })) => bucket.check_for_new_cluster(&clusters),
             Some((at, Founding { restores: Some(cluster), moment, .. })) => {
                 let host = &mut self.hosts[*at];
-                let archives = bucket.list(host)?;
-                let end = bucket.end_of(cluster, &archives, &clusters)?;
+                let source = bucket.at(self.given.from.as_deref());
+                let archives = source.list(host)?;
+                let end = source.end_of(cluster, &archives)?;
                 match moment {
-                    Some(until) => bucket.check_moment(cluster, until, &archives)?,
-                    None => bucket.check_is_newest(cluster, end, &archives)?,
+                    Some(until) => source.check_moment(cluster, until, &archives)?,
+                    None => source.check_is_newest(cluster, end, &archives)?,
                 }
-                archives.check_replaced(&self.given.replaces)?;
                 say(&format!("The archive ends at about {end}"));
-                let given_up = if moment.is_some() { &self.given.replaces[..] } else { &[] };
-                bucket.check_none_grows(host, &archives, given_up)
+
+                let check = Request::CheckTakeover {
+                    source: source.access,
+                    target: bucket.access,
+                    cluster: cluster.clone(),
+                    replaces: self.given.replaces.clone(),
+                    has_moment: moment.is_some(),
+                };
+                host.tell(&check).map_err(|error| {
+                    let is_unnamed = self.given.replaces.is_empty() && self.given.from.is_none();
+                    let advice =
+                        "A test has another prefix in `archive`, and names this one with --from";
+                    if is_unnamed { anyhow!("{error}. {advice}") } else { error }
+                })
             }
         }
     }
@@ -116,6 +119,13 @@ impl Deployment<'_> {
 }
 
 impl Bucket {
+    /// Returns the same bucket with another prefix, if there is one.
+    fn at(&self, address: Option<&str>) -> Self {
+        let address = address.unwrap_or(&self.access.address).to_owned();
+        let access = BucketAccess { address, ..self.access.clone() };
+        Self { access, settings_file: self.settings_file.clone() }
+    }
+
     fn list(&self, host: &mut Host) -> Result<Folders> {
         host.ask(&Request::ListBucket(self.access.clone()))
     }
@@ -154,9 +164,10 @@ impl Bucket {
         Ok(())
     }
 
-    fn end_of(&self, cluster: &str, archives: &Folders, clusters: &[&str]) -> Result<Point> {
+    fn end_of(&self, cluster: &str, archives: &Folders) -> Result<Point> {
         archives.0.get(cluster).and_then(Folder::end).with_context(|| {
             let address = &self.access.address;
+            let clusters: Vec<_> = archives.0.keys().map(String::as_str).collect();
             format!(
                 "{address} has no archive of the cluster {cluster}. It has: [{}]",
                 clusters.join(", ")
@@ -178,7 +189,7 @@ impl Bucket {
         }
 
         let spans: Vec<_> =
-            own.spans.iter().map(|(first, last)| format!("{first} to {last}")).collect();
+            own.files.spans.iter().map(|(first, last)| format!("{first} to {last}")).collect();
         let advice = archives.with(moment).map(|other| {
             format!(". The archive of the cluster {other} has that moment: write cluster = \"{other}\" into {}", self.settings_file)
         });
@@ -197,26 +208,6 @@ impl Bucket {
                 "the archive of the cluster {cluster} ends at about {end}, but that of {newest} goes on to {newest_end}. So {settings_file} is probably from \
                  before a restore: write cluster = \"{newest}\" there. If you mean the older archive, name its moment with --until"
             );
-        }
-        Ok(())
-    }
-
-    /// It looks at all archives, because a cluster that was restored from the chosen one may run, too.
-    fn check_none_grows(
-        &self,
-        host: &mut Host,
-        before: &Folders,
-        given_up: &[String],
-    ) -> Result<()> {
-        let is_recent = |end: &Point| protocol::wall_clock_ms().abs_diff(end.time_ms) < RECENT_MS;
-        if !before.0.values().filter_map(Folder::end).any(|end| is_recent(&end)) {
-            return Ok(());
-        }
-
-        pause(GROWTH_TIME);
-        let now = self.list(host)?;
-        if let Some(cluster) = now.grown_since(before).find(|id| !given_up.contains(id)) {
-            bail!(succession::still_runs(cluster));
         }
         Ok(())
     }

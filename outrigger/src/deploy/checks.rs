@@ -11,6 +11,7 @@ use super::messages::Request;
 use super::secrets::Keys;
 use super::setup::{self, Founding, variables_in};
 use super::{Deploy, Deployment, Project, earlier};
+use crate::backups::loading;
 use crate::upgrade::commits::{self, Past};
 
 /// Room for libraries, the executable, and the first files of a node.
@@ -99,6 +100,9 @@ pub(super) fn founding(
 
 /// Returns a name of this moment that does not depend on the present time.
 fn fixed(until: &str) -> Result<String> {
+    if loading::is_end(until) {
+        return Ok(until.to_owned());
+    }
     match until.parse().map_err(|error| anyhow!("--until: {error}"))? {
         Moment::Time(time_ms) => Ok(utc(time_ms.max(1))),
         Moment::Index(index) => Ok(index.to_string()),

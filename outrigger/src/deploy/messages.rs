@@ -37,10 +37,18 @@ pub(super) enum Request {
     CheckNewRelease,
     /// Writes, reads and deletes a file there, as a node would. Returns the ids of the clusters that have an archive there.
     TryBucket(BucketAccess),
-    /// Returns their [`Folders`](crate::backups::succession::Folders), which costs further requests.
+    /// Returns their [`Folders`](crate::backups::succession::folders::Folders), which costs further requests.
     ListBucket(BucketAccess),
-    /// Leaves the note of a successor for each of these clusters.
-    Replace { access: BucketAccess, clusters: Vec<String>, user: String },
+    /// Refuses what `new-cluster` would refuse before its first note. `source` has the archive of `cluster`, and `target` gets the new one.
+    CheckTakeover {
+        source: BucketAccess,
+        target: BucketAccess,
+        cluster: String,
+        replaces: Vec<String>,
+        has_moment: bool,
+    },
+    /// Lets the running cluster `own` replace these clusters.
+    Replace { access: BucketAccess, own: String, clusters: Vec<String>, user: String },
     /// Returns the note that stops the cluster, if any, and its [`Past`](crate::upgrade::commits::Past).
     Lineage,
     /// Lets the log say where this version has come from, or else the running one.

@@ -83,7 +83,10 @@ pub(crate) struct Deploy {
     /// With --restore: begin at this entry or time, such as 10m or 2026-05-04T14:30:00Z [default: the end]
     #[arg(long, value_name = "WHEN", requires = "restore")]
     until: Option<String>,
-    /// With --restore, or after it: the id of the old cluster. If that comes back, it then refuses writes, and performs no effects
+    /// With --restore: read the archive below this prefix, and not below that of the setting `archive`. For a test, or a move
+    #[arg(long, value_name = "URL", requires = "restore")]
+    from: Option<String>,
+    /// With --restore, or after it: the id of the old cluster, which stops for good. Only a restore with --from can do without
     #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = succession::cluster_id)]
     replaces: Vec<String>,
     /// Replace the cluster key. The tokens of clients go on for this time, such as 24h or 0s

@@ -10,7 +10,7 @@ use super::Deployment;
 use super::hosts::{self, Host};
 use super::setup::{self, Setup, variables_in};
 use super::steps::is_changing_key;
-use crate::backups::succession;
+use crate::backups::loading;
 
 fn moment_text(until: &str) -> String {
     match until.parse() {
@@ -23,7 +23,11 @@ impl Deployment<'_> {
     /// Returns a line for each step.
     pub(super) fn plan(&self) -> Result<Vec<String>> {
         let (project, setups) = (&self.project, self.setups()?);
-        let ending = |id: &String| format!("end the cluster {id}: {}", succession::CONSEQUENCE);
+        let ending = |id: &String| {
+            format!(
+                "end the cluster {id}: if it runs or comes back, it finds that in its bucket, refuses writes, and performs no effects"
+            )
+        };
         let mut steps = Vec::new();
         if project.secrets.is_changed() {
             steps.push(format!("write new keys to {}", project.secrets.source));
@@ -40,6 +44,7 @@ impl Deployment<'_> {
                     let moment = founding
                         .moment
                         .as_ref()
+                        .filter(|until| !loading::is_end(until))
                         .map_or("its end".to_owned(), |until| moment_text(until));
                     steps.push(format!(
                         "restore the archive of the cluster {id} up to {moment} on {name}, with its effects held, and switch it to this release with its migrations"
@@ -112,11 +117,7 @@ impl Deployment<'_> {
 
     /// Returns what the user should know before the steps begin.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let restored = self.founding.as_ref().and_then(|(_, it)| it.restores.as_deref());
-        let unfenced =
-            restored.filter(|_| self.given.replaces.is_empty()).map(succession::not_replaced);
-        let doubt = self.doubt.clone().filter(|_| self.has_other_release());
-        unfenced.into_iter().chain(doubt).collect()
+        self.doubt.clone().filter(|_| self.has_other_release()).into_iter().collect()
     }
 
     fn on(&self, is_meant: impl Fn(&Host) -> bool) -> Option<String> {

@@ -77,6 +77,8 @@ pub(super) struct Place<'a> {
     pub(super) founding: Option<&'a Founding>,
     /// The checksum of the executable.
     pub(super) outrigger: &'a str,
+    /// The prefix that a restore reads, unless that is the setting `archive`.
+    pub(super) from: Option<&'a str>,
     /// The clusters that a restore ends.
     pub(super) replaces: &'a [String],
     pub(super) earlier_secrets: &'a str,
@@ -191,7 +193,7 @@ fn add_start(node: &mut Table, place: &Place<'_>, archive: Option<&str>) {
         return;
     };
     node.insert("bootstrap".to_owned(), "now".into());
-    if let Some((id, archive)) = restores.as_ref().zip(archive) {
+    if let Some((id, archive)) = restores.as_ref().zip(place.from.or(archive)) {
         node.insert("load".to_owned(), format!("{}/{id}", archive.trim_end_matches('/')).into());
         node.extend(moment.clone().map(|it| ("until".to_owned(), it.into())));
         node.extend(

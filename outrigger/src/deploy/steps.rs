@@ -19,6 +19,7 @@ use super::release::Files;
 use super::secrets::Keys;
 use super::setup::{self, Place, Setup};
 use super::{Deployment, say, settings};
+use crate::backups::succession::takeover;
 use crate::os::waiting::pause;
 
 const KEY_LIMIT: Duration = Duration::from_mins(2);
@@ -54,6 +55,7 @@ impl Deployment<'_> {
                     .filter(|(first, _)| *first == at)
                     .map(|(_, it)| it),
                 outrigger: &host.connection.outrigger,
+                from: self.given.from.as_deref(),
                 replaces: &self.given.replaces,
                 earlier_secrets: &self.earlier_secrets,
             };
@@ -151,6 +153,12 @@ impl Deployment<'_> {
         }
         host.tell(&Request::Write(setup.files))?;
         if begins {
+            if !self.given.replaces.is_empty() {
+                let seconds = takeover::longest_wait_ms() / 1000;
+                say(&format!(
+                    "Stopping the old cluster. In case it still runs, this waits up to {seconds} s"
+                ));
+            }
             host.tell(&Request::NewCluster)?;
         }
         if !is_under_way {

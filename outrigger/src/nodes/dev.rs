@@ -31,7 +31,7 @@ use tokio::time::sleep;
 use self::output::Output;
 use self::site::Site;
 use self::versions::{FirstSwitch, upgrade_when_saved};
-use crate::backups::scratch::source_of_load;
+use crate::backups::loading::Load;
 use crate::nodes::cluster::{Cluster, LOG_FILE};
 use crate::nodes::dev_arguments::Dev;
 use crate::os::error::{CommandError, keeps_running};
@@ -85,11 +85,8 @@ impl Dev {
         check_ports(cluster)?;
 
         if let Some(source) = &mut cluster.load {
-            *source = source_of_load(
-                source,
-                (self.until.as_deref(), Some(&self.programs)),
-                &cluster.directory,
-            )?;
+            let load = Load::new(source, self.until.as_deref(), Some(&self.programs))?;
+            *source = load.fetch(&cluster.directory)?;
         }
         Ok(())
     }

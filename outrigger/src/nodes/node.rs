@@ -26,7 +26,7 @@ use serde::Serialize;
 
 use self::archive::ArchiveArgs;
 use self::config::Config;
-use crate::backups::restore::Restore;
+use crate::backups::restore::{Fetched, Restore};
 use crate::backups::succession;
 use crate::os::error::usage;
 use crate::os::files::real_path;
@@ -66,8 +66,8 @@ pub(crate) struct Node {
     /// 2026-05-04T14:30:00Z [default: its end]
     #[arg(long, value_name = "WHEN")]
     until: Option<String>,
-    /// With an archive in a bucket: the id of the old cluster. If that runs or comes back, it then refuses
-    /// writes, and performs no effects. Leave it out for a test
+    /// With a bucket: the id of the old cluster. The restore stops it for good, and waits up to 75 s for its last
+    /// writes. It is needed if --archive has the prefix of that cluster. For a test, leave both out
     #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = succession::cluster_id)]
     replaces: Vec<String>,
     /// With --load: continue at this index, for clients that cannot read 16 digits. It must be higher than
@@ -114,12 +114,15 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Returns the restore that the settings describe. Warns if it leaves the old cluster running.
-    fn restore<'a>(&'a self, source: &'a Path, programs: Option<&'a Programs>) -> Restore<'a> {
-        if self.replaces.is_empty() {
-            self.archive.warn_of_predecessor(source);
-        }
-        Restore { source, until: self.until.as_deref(), replaces: &self.replaces, programs }
+    /// Carries out the restore that the settings describe.
+    fn restore(
+        &self,
+        source: &Path,
+        programs: Option<&Programs>,
+        directory: &Path,
+    ) -> Result<Fetched> {
+        let (until, target) = (self.until.as_deref(), self.archive.prefix()?);
+        Restore { source, until, replaces: &self.replaces, target, programs }.fetch(directory)
     }
 
     /// Whoever has given a flag of a restore does not want an empty cluster.

@@ -200,7 +200,7 @@ fn slow_cluster_from_a_backup_sends_nothing_until_it_is_told_to() {
             launch(&new, &[]);
         }
         assert_eq!(lines(&new, "sent"), [""; 0]);
-        new.until_told(&["effects", "resume"], "100 were held");
+        new.until_told(&["effects", "resume", "--old-cluster-is-off"], "100 were held");
         new.until_told(&["effects"], "Effects: none waiting\n");
         assert_eq!(lines(&new, "sent").len(), 100);
         new.control(&["stop"]);

@@ -11,6 +11,10 @@ into the volume of the first pod, which loads it from there. A bucket takes the 
 {{- fail "restore.replaces needs restore.from with a bucket" -}}
 {{- end -}}
 {{- if .Values.restore.from -}}
+{{- $prefix := regexReplaceAll "(/[0-9a-f]{32})?/?$" .Values.restore.from "" -}}
+{{- if and .Release.IsInstall (eq $prefix (trimSuffix "/" .Values.archive.bucket)) (not .Values.restore.replaces) -}}
+{{- fail "a restore below the prefix of the old cluster must stop that cluster: set restore.replaces to its id. For a test, give archive.bucket another prefix" -}}
+{{- end -}}
 {{- if not (include "outrigger.seesCluster" .) -}}
 {{- fail "restore.from needs `helm install`: a tool that only renders the chart would restore at each change. Restore with Helm, and then remove `restore` from the values" -}}
 {{- end -}}

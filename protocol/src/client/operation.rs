@@ -158,4 +158,10 @@ pub enum OperationError {
         /// Cause.
         reason: String,
     },
+    /// Nothing was changed: the cluster takes no such entry at present.
+    #[error("{reason}")]
+    Refused {
+        /// Cause.
+        reason: String,
+    },
 }

@@ -100,8 +100,8 @@ pub enum Request {
     TryVersion { version: Version },
     /// Lets the leader perform this effect, although effects are held.
     ReleaseEffect { id: String },
-    /// Returns the next part of the effects that an archive shows after the moment at which this node has loaded it, and where
-    /// the part ends. `None` if it has loaded no archive. The answer is internal.
+    /// Returns the next part of the [later effects](crate::tables::later_effects::FILE) that release 0.1.22 has stored on this node, and where
+    /// the part ends. `None` if it has stored none. The answer is internal.
     LaterEffects { offset: u64 },
     /// Writes into the log what `user` is about to do, unless the connection has a name of its own.
     NoteUser { user: String, what: String },
@@ -109,9 +109,13 @@ pub enum Request {
     EntriesToArchive { from: u64 },
     /// Returns the fence, and the commits of the versions. The answer is internal.
     Lineage,
-    /// An archiver has looked for the note of a successor, which is internal. Returns what `Lineage` returns.
-    NoteSuccessor { note: Option<Succession> },
-    /// Lets the cluster go on in spite of this note. Returns whether the note has stopped it.
+    /// An archiver has looked for the note of a successor, which is internal, after the node's clock had shown `began_ms`. Returns what `Lineage` returns.
+    NoteSuccessor {
+        note: Option<Succession>,
+        #[serde(default)]
+        began_ms: Option<u64>,
+    },
+    /// Lets the cluster go on in spite of this note, or of a [gap](crate::tables::lineage::GAP). Returns whether that has stopped it.
     Overrule { note: String, user: String },
     /// Writes into the log where a version has come from, unless the log says so already.
     NoteCommit { version: Version, commit: Commit },

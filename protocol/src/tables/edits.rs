@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::brakes::subject;
+use super::later_effects::LaterEffect;
 
 /// Most bytes of rows in one step of an import. Commands wait while the tables take a step.
 pub const SLICE_BYTES: usize = 512 << 10;
@@ -84,6 +85,15 @@ pub enum Edit {
         version: String,
         /// Otherwise it ends the pause.
         is_paused: bool,
+    },
+    /// Stores what the old cluster has done after the moment of a restore. Only a restore writes it, and only into the log that it loads.
+    LaterEffects {
+        /// The id of that cluster.
+        source: String,
+        /// The time of the restore.
+        restored_ms: u64,
+        /// The next ones.
+        effects: Vec<LaterEffect>,
     },
 }
 
@@ -331,6 +341,9 @@ impl Edit {
             Self::PauseVersion { version, is_paused } => {
                 let verb = if *is_paused { "pauses" } else { "resumes" };
                 format!("an operator {verb} the work of version {version}")
+            }
+            Self::LaterEffects { effects, .. } => {
+                format!("a restore notes {} later effects of the old cluster", effects.len())
             }
             Self::Purge { .. } => "an operator purges the stored answers".to_owned(),
             Self::Import { step: Step::Begin(Plan { parts, merge }), .. } => {

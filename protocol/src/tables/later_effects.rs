@@ -1,9 +1,10 @@
-//! The effects that an archive shows after the moment of a restore. The restored cluster knows nothing of them, but their
-//! receivers do.
+//! The effects that an archive shows after the moment of a restore. Their receivers remember them, so the restored cluster must, too.
 
 use serde::{Deserialize, Serialize};
 
-/// Has one [`LaterEffect`] on each line, in JSON. It is in an unpacked archive, and then beside the log of the node that has loaded it.
+/// Has a row for each. Its column `source` is the id of the cluster whose archive has shown it.
+pub const TABLE: &str = "outrigger_later_effects";
+/// Release 0.1.22 has kept them in this file, as a line of JSON each: in an unpacked archive, and then beside the log of the node that has loaded it.
 pub const FILE: &str = "effects-after-restore.jsonl";
 
 /// An effect that the old cluster has planned or ended after the moment.

@@ -18,6 +18,8 @@ use crate::machine::versions::Version;
 const MAX_KEPT: usize = 64;
 const MAX_TEXT_BYTES: usize = 200;
 const SHOWN_DIGITS: usize = 10;
+/// What an admin overrules in place of a note, when the cluster has been down and cannot look for one.
+pub const GAP: &str = "gap";
 
 /// What the log has decided.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,10 +34,37 @@ pub struct Lineage {
     /// The last one for each version, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub decisions: Vec<Decision>,
+    /// `None` unless release 0.2.0 or a later one has begun this cluster with `--load`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restoration: Option<Restoration>,
+}
+
+/// How a cluster has begun with the data of another one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restoration {
+    /// The id of that cluster.
+    pub source: String,
+    /// Whether notes name this cluster as the successor, so that the old one has stopped, or will stop before it acts.
+    pub is_successor: bool,
+}
+
+/// What a node tells the archiver that looks for notes. A node of release 0.1.22 sends only the lineage.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FenceStatus {
+    /// What the log has decided.
+    #[serde(flatten)]
+    pub lineage: Lineage,
+    /// The node's steady clock. A look returns it, and so proves when it has begun.
+    pub now_ms: Option<u64>,
+    /// Whether the node leads after a gap, and waits for a look.
+    pub needs_look: bool,
+    /// Behind the fence, once no effect runs: the entry up to which the log has all that the cluster has done.
+    pub settled_at: Option<u64>,
 }
 
 /// The note of a restore.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Succession {
     /// Drawn for each restore.
     pub id: String,
@@ -45,6 +74,12 @@ pub struct Succession {
     pub user: String,
     /// By the clock of that machine.
     pub time_ms: u64,
+    /// The id of the cluster that goes on. A note of release 0.1.22 has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub successor: Option<String>,
+    /// Whether no restore has written it, but the predecessor, in which an admin has overruled the restore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_reversal: bool,
 }
 
 /// What git has said about the files of a version.
@@ -130,10 +165,18 @@ impl Lineage {
 impl Succession {
     /// Returns why the cluster refuses writes, and the way on.
     pub fn reason(&self) -> String {
+        let cause = if self.is_reversal {
+            "an admin has let the cluster from before the restore go on".to_owned()
+        } else {
+            format!("{} has restored this cluster elsewhere", safe(&self.user))
+        };
+        let successor = self
+            .successor
+            .as_deref()
+            .map_or_else(|| "the new cluster".to_owned(), |id| format!("the cluster {}", safe(id)));
         format!(
-            "{REPLACED}{} has restored this cluster elsewhere at {}, so it takes no writes and performs no effects. \
-             Use the new cluster. If that is gone, and this one is to go on: outrigger resume --overrule {}",
-            safe(&self.user),
+            "{REPLACED}{cause} at {}, so this cluster takes no writes and performs no effects. \
+             Use {successor}. If that is gone, and this one is to go on: outrigger resume --overrule {}",
             utc(self.time_ms),
             safe(&self.id)
         )
@@ -171,7 +214,7 @@ mod tests {
     use super::*;
 
     fn note(id: &str) -> Succession {
-        Succession { id: id.to_owned(), cluster: "c".to_owned(), user: "u".to_owned(), time_ms: 1 }
+        Succession { id: id.to_owned(), ..Succession::default() }
     }
 
     #[test]

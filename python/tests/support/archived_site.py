@@ -17,6 +17,8 @@ from outrigger import AppClient
 from support.cluster import harness
 from support.s3_server import KEY_ID, SECRET, Server
 
+# So a restore waits for 17 s, and not for 75.
+LOOK_INTERVAL = "TEST_OF_OUTRIGGER_LOOK_INTERVAL_MS"
 VALUE = "a-value-of-a-row"
 PROGRAM = f"""
 from outrigger import App, Transaction
@@ -63,14 +65,14 @@ class Site:
             dict[int, subprocess.Popen[bytes]](),
         )
         self.acknowledged: list[float] = []
-        self.patience_s = 180
+        self.patience_s = 180.0
         (self.folder / "app.py").write_text(PROGRAM)
         (self.folder / "credentials").write_text(
             f"[default]\r\naws_access_key_id = {KEY_ID}\r\naws_secret_access_key = {SECRET}\r\nendpoint_url = {s3.endpoint}\r\n"
         )
         self.plain = {
             name: value for name, value in os.environ.items() if not name.startswith("AWS_")
-        } | {"HOME": str(self.folder)}
+        } | {"HOME": str(self.folder), LOOK_INTERVAL: "2000"}
         self.variables = {
             "AWS_ACCESS_KEY_ID": KEY_ID,
             "AWS_SECRET_ACCESS_KEY": SECRET,
@@ -141,6 +143,20 @@ class Site:
         )
         assert process.poll() is None, self.log(node)
 
+    def start_archived(self, node: int, *flags: str) -> str:
+        """Returns the id of its cluster."""
+        self.start(node, *flags)
+        self.shows(lambda: "Saved and tried" in self.log(node))
+        return str(json.loads(self.ask("status", "--output=json", node=node))["cluster"])
+
+    def join(self, node: int) -> None:
+        """Adds a node to the cluster of node 0."""
+        token = self.ask("token", "join").split()[0]
+        self.start(node, "--join-token", token, f"--join=127.0.0.1:{self.base}")
+
+    def leads(self, node: int) -> bool:
+        return bool(json.loads(self.ask("status", "--output=json", node=node))["role"] == "leader")
+
     def log(self, node: int = 0) -> str:
         return (self.folder / f"log{node}").read_text()
 
@@ -152,6 +168,12 @@ class Site:
                 *(self.log(it)[-3000:] for it in self.nodes),
             ]
             time.sleep(0.1)
+
+    def signal(self, node: int, sent: int) -> None:
+        """Sends it to all processes of the node."""
+        for pid in family(self.nodes[node].pid):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, sent)
 
     def kill(self, node: int) -> None:
         """As a loss of power does: no process of the node can finish anything."""

@@ -46,6 +46,7 @@ class Server:
         self.needs_checksums = False
         # For nodes whose clocks are wrong on purpose. Only the bucket `open` of SeaweedFS takes such requests.
         self.drops_signatures = False
+        self.ignores_conditions = False
         server = self
 
         class Proxy(BaseHTTPRequestHandler):
@@ -60,6 +61,9 @@ class Server:
                 has_checksum = any(it.lower().startswith("x-amz-checksum-") for it in self.headers)
                 if server.needs_checksums and self.command == "PUT" and not has_checksum:
                     fault = "InvalidRequest"
+                if server.ignores_conditions and "If-None-Match" in self.headers:
+                    # The header is signed, so the file goes in its place.
+                    server.delete(self.path.lstrip("/"))
                 if server.drops_signatures:
                     del self.headers["Authorization"]
                 self.close_connection = fault in ("half", "down")

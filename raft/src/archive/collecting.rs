@@ -124,7 +124,11 @@ impl Link {
         Ok(new)
     }
 
-    fn call<T: DeserializeOwned>(&self, request: &Request) -> Result<T, CallError> {
+    /// Makes any other call.
+    ///
+    /// # Errors
+    /// The node does not answer, or refuses.
+    pub fn call<T: DeserializeOwned>(&self, request: &Request) -> Result<T, CallError> {
         self.runtime.block_on(self.node.call(request, ANSWER_LIMIT))
     }
 }

@@ -51,6 +51,11 @@ impl Archive {
         Self::on(Box::new(directory.to_owned()), directory, Catalogue::of(directory)?)
     }
 
+    /// Its directory, or its folder in a bucket.
+    pub fn place(&self) -> &Path {
+        &self.directory
+    }
+
     /// Takes files that were listed already. Messages call their `place` so.
     ///
     /// # Errors

@@ -13,11 +13,15 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use protocol::client::access::Access;
 use protocol::client::archive::{Point, stays_below};
 use protocol::client::log::Moment;
 use protocol::large_file;
+use protocol::machine::CommandResult;
+use protocol::machine::agenda::Event;
 use protocol::machine::versions::Version;
+use protocol::tables::execution::{Ran, Run};
 
 use super::backup_stream::BackupStream;
 use super::collecting::stamp_ms;
@@ -26,12 +30,12 @@ use super::file::{Header, OpenFile};
 use super::late::Late;
 use super::name::Kind;
 use super::{Archive, ArchiveError, Name, VERSIONS};
-use crate::command::Command;
+use crate::command::{self, Command, ResultPart};
 use crate::consensus::{Entry, HardState, Index, LogId, Payload, Persist};
 use crate::membership::identity::DataDir;
 use crate::session::{SessionTable, Sessions};
 use crate::snapshots::storage::{SnapshotError, Store};
-use crate::wal::{Disk, Options, RealDisk, Wal};
+use crate::wal::{Disk, OpenError, Options, RealDisk, Wal};
 
 /// Marks a directory that is complete, and that nothing needs after its `--load`.
 const COMPLETE_FILE: &str = "restored-from-archive";
@@ -45,6 +49,8 @@ const WRITE_BYTES: usize = 4 << 20;
 pub struct Restored {
     /// The last entry from the archive, and the last time up to there.
     pub point: Point,
+    /// The cluster of the archive.
+    pub cluster: u128,
     /// The end of its log.
     pub end: u64,
     /// The type of the state machine; empty if none was recorded.
@@ -57,6 +63,37 @@ pub struct Restored {
     pub has_results: bool,
     /// Whether that holds for all entries after its backup, so that they surely can.
     pub has_all_results: bool,
+}
+
+impl Restored {
+    /// Ends the log in this `directory` with an event for each of these writes, and with its result. So the tables repeat them
+    /// while they load, also without their program.
+    ///
+    /// # Errors
+    /// The directory cannot be written.
+    pub fn append_writes(
+        &self,
+        directory: &Path,
+        all: impl IntoIterator<Item = Bytes>,
+    ) -> Result<(), ArchiveError> {
+        assert!(self.has_results, "only such a log has writes");
+        let data_dir = DataDir::open(&directory.join("raft")).map_err(failed(directory))?;
+        let log = open_log(&data_dir).map_err(failed(directory))?;
+        let Self { cluster, point: Point { time_ms, .. }, .. } = *self;
+        let mut node = Node { directory, log, cluster, machine: String::new(), time_ms };
+
+        for writes in all {
+            let index = node.log.last().index.next();
+            let (kind, body) = (command::Kind::Event, Event::default().encode());
+            let event = Command { kind, time_ms, session: 0, sequence: 0, acked_below: 0, body };
+            let runs = vec![Run::new(index.0, CommandResult::Skipped, writes)];
+            let ran = Ran { last_index: index.0, runs, ..Ran::default() };
+            node.append_payloads(
+                [vec![event.encode()], ResultPart::payloads(index, ran)].concat(),
+            )?;
+        }
+        Ok(())
+    }
 }
 
 /// Deletes a directory if [`Archive::restore`] has written it.
@@ -100,15 +137,10 @@ impl Archive {
                 read?;
             }
         }
-        let LogId { term, index } = node.log.last();
-        let entry = |(index, payload)| Entry {
-            id: LogId::new(term, Index(index)),
-            payload: Payload::Command(payload),
-        };
         let has_all_results = cut.has_all_results(Index(plan.backup.last));
         let has_results = cut.has_results();
         let (reach, results) = (cut.reach, cut.finish(node.time_ms));
-        node.append((index.0 + 1..).zip(results).map(entry).collect())?;
+        node.append_payloads(results)?;
         let point = Point::new(plan.last, node.time_ms);
         let (versions, late) = plan.consequences(node.log.last(), reach, node.time_ms);
         node.append(late)?;
@@ -123,6 +155,7 @@ impl Archive {
         let end = self.files.end();
         Ok(Restored {
             point,
+            cluster: node.cluster,
             end: node.log.last().index.0,
             machine: node.machine,
             is_end: found.is_end,
@@ -130,6 +163,18 @@ impl Archive {
             has_all_results,
             may_lack_revocations: self.files.spans().last().map(|(_, last)| last.index) != end,
         })
+    }
+
+    /// Finds what would keep a restore of this moment from beginning, without the download. Returns the type of the state machine.
+    ///
+    /// # Errors
+    /// See [`ArchiveError`].
+    pub fn check_moment(&self, moment: Option<Moment>) -> Result<String, ArchiveError> {
+        let plan = self.plan(self.entry_at(moment)?.index)?;
+        for version in plan.consequences(LogId::default(), Index(plan.last), 0).0 {
+            self.name_of_version(version)?;
+        }
+        Ok(plan.header.machine)
     }
 
     /// Reads and checks the entries that a restore to this one needs.
@@ -207,9 +252,13 @@ impl Archive {
         Err(ArchiveError::Rewritten(rewritten_at))
     }
 
-    fn write_version(&self, version: Version, into: &Path) -> Result<(), ArchiveError> {
+    fn name_of_version(&self, version: Version) -> Result<&Name, ArchiveError> {
         let name = self.files.0.iter().rfind(|name| name.kind == Kind::Version(version));
-        let mut file = OpenFile::open(self, name.ok_or(ArchiveError::NoVersion(version))?)?;
+        name.ok_or(ArchiveError::NoVersion(version))
+    }
+
+    fn write_version(&self, version: Version, into: &Path) -> Result<(), ArchiveError> {
+        let mut file = OpenFile::open(self, self.name_of_version(version)?)?;
         let (content, copy) = (file.read()?, into.join(VERSIONS).join(version.to_string()));
         let mut rest = &content[..];
         for it in &file.header.files {
@@ -266,6 +315,7 @@ impl Plan {
 struct Node<'a> {
     directory: &'a Path,
     log: Wal,
+    cluster: u128,
     machine: String,
     /// Of the last entry that has one.
     time_ms: u64,
@@ -293,7 +343,7 @@ impl<'a> Node<'a> {
         let machine = Some(sessions.machine().to_string()).filter(|it| !it.is_empty());
 
         data_dir.adopt_cluster(cluster).map_err(failed(directory))?;
-        let (store, _) = Store::open(Arc::clone(&disk), &data_dir.snapshots(), Some(cluster), 1)
+        let (store, _) = Store::open(disk, &data_dir.snapshots(), Some(cluster), 1)
             .map_err(failed(directory))?;
         store.set_origin(state.origin());
         store.copy_state(state, &meta, cluster, &sessions.session_table().encode()).map_err(
@@ -303,22 +353,26 @@ impl<'a> Node<'a> {
                 if is_of_backup { backup.blame(&error) } else { failed(directory)(error) }
             },
         )?;
-        let options = Options {
-            segment_bytes: 16 << 20,
-            background: false,
-            seed: rand::random(),
-            ..Options::default()
-        };
-        let (mut log, _) = Wal::open(disk, &data_dir.wal(), options).map_err(failed(directory))?;
+        let mut log = open_log(&data_dir).map_err(failed(directory))?;
         log.compact(&meta).map_err(failed(directory))?;
         let mut node = Self {
             directory,
             log,
+            cluster,
             machine: machine.unwrap_or_else(|| plan.header.machine.clone()),
             time_ms,
         };
         node.write(Vec::new())?;
         Ok((node, cut))
+    }
+
+    fn append_payloads(&mut self, payloads: Vec<Bytes>) -> Result<(), ArchiveError> {
+        let LogId { term, index } = self.log.last();
+        let entry = |(index, payload)| Entry {
+            id: LogId::new(term, Index(index)),
+            payload: Payload::Command(payload),
+        };
+        self.append((index.0 + 1..).zip(payloads).map(entry).collect())
     }
 
     fn append(&mut self, entries: Vec<Entry>) -> Result<(), ArchiveError> {
@@ -344,6 +398,16 @@ impl<'a> Node<'a> {
         };
         self.log.append(&[persist]).map(drop).map_err(failed(self.directory))
     }
+}
+
+fn open_log(data_dir: &DataDir) -> Result<Wal, OpenError> {
+    let options = Options {
+        segment_bytes: 16 << 20,
+        background: false,
+        seed: rand::random(),
+        ..Options::default()
+    };
+    Ok(Wal::open(Arc::new(RealDisk), &data_dir.wal(), options)?.0)
 }
 
 fn write_file(path: &Path, content: &[u8], is_executable: bool) -> std::io::Result<()> {

@@ -45,6 +45,7 @@ pub(crate) use self::checks::{CheckedResults, Confirmation, Difference, Unmarked
 pub(crate) use self::clock::Clock;
 pub use self::condition::{Condition, Verdicts, role_name};
 pub(crate) use self::divergence::comparison;
+pub use self::fence::{Fence, GAP_MS};
 pub(crate) use self::floor::LoggedLevel;
 pub(crate) use self::own_copy::OwnCopy;
 pub use self::own_copy::{Findings, OwnFiles, Raised, Trial, Versions};
@@ -57,7 +58,10 @@ pub(crate) use self::timers::clock_step;
 pub(crate) use self::upgrade::standing;
 pub(crate) use self::view::View;
 
+use protocol::tables::lineage::FenceStatus;
+
 use self::proposer::Proposer;
+use crate::command::Tagged;
 use crate::consensus::{Index, LogId};
 
 /// Why the controllers run.
@@ -80,7 +84,7 @@ pub(crate) struct Controllers {
     pub(crate) results: results::Results,
     pub(crate) timers: timers::Timers,
     pub(crate) quota: quota::Quota,
-    pub(crate) fence: fence::Fence,
+    pub(crate) fence: Fence,
     pub(crate) proposer: Proposer,
     /// Whether clients must wait a moment, because results are about to begin.
     pub(crate) awaits_begin: bool,
@@ -91,8 +95,11 @@ pub(crate) struct Controllers {
 impl Controllers {
     pub(crate) fn run(&mut self, view: &View<'_>, turn: Turn) -> Actions {
         let (mut actions, is_housekeeping) = (Actions::default(), turn == Turn::Housekeeping);
-        let is_fenced = self.fence.run(view, &mut actions);
-        self.timers.is_stopped = is_fenced || view.copy.not_admitted.is_some();
+        let lineage = view.lineage();
+        actions.propose.extend(self.fence.due_entry(lineage).map(|it| Tagged::Lineage(it).into()));
+        self.timers.is_stopped =
+            self.fence.stops_effects(lineage) || view.copy.not_admitted.is_some();
+        self.timers.lacks_look = self.fence.is_look_overdue(lineage);
         if turn == Turn::Effects {
             self.timers.run(view, false, &mut actions);
             self.proposer.select(view, &mut actions.propose);
@@ -141,6 +148,22 @@ impl Controllers {
         actions.heartbeats |= view.leads()
             && view.reports.etcd_urls().next().is_some()
             && std::mem::replace(&mut self.told, committed) != committed;
+    }
+
+    /// Returns what the archiver must know to look for notes, and to tell a restore that this cluster has stopped.
+    pub(crate) fn fence_status(&self, view: &View<'_>) -> FenceStatus {
+        let last = view.status.last.index;
+        // The outcome of an attempt that still runs belongs in the archive, or the successor would repeat that effect.
+        let is_settled = view.is_fenced()
+            && view.is_in_charge()
+            && !self.timers.is_busy()
+            && view.copy.applied >= last;
+        FenceStatus {
+            lineage: view.lineage().clone(),
+            now_ms: Some(view.clock.steady_ms()),
+            needs_look: view.leads() && self.fence.needs_look(view.lineage()),
+            settled_at: is_settled.then_some(last.0),
+        }
     }
 
     /// Gathers what the controllers know, for operators.

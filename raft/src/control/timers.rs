@@ -35,6 +35,8 @@ const RELIST_MS: u64 = 1_000;
 const RESTLESS_MS: u64 = 10_000;
 /// The same for tables. Their long jobs need no pauses, so only a job that seems endless is shown.
 const RESTLESS_TABLES_MS: u64 = HOUR_MS;
+const LACKS_LOOK: &str = "effects wait, because this cluster has been down, and has not reached its bucket since, so a restore may have \
+                          replaced it. If you are sure that nobody has restored it: outrigger resume --overrule gap";
 
 /// What this node knows about the agenda as the leader of one term.
 #[derive(Debug, Default)]
@@ -71,6 +73,8 @@ pub(crate) struct Timers {
     pub(crate) failed_work: FailedWork,
     /// Whether no effect may start: behind [the fence](super::fence), or on tables that are not admitted. It is set before each run.
     pub(super) is_stopped: bool,
+    /// Whether they have waited for some time, because the bucket has not been reached after a gap.
+    pub(super) lacks_look: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -198,6 +202,11 @@ impl Timers {
         if self.finishing.len() < MAX_FINISHING {
             self.finishing.push(caller);
         }
+    }
+
+    /// Whether an attempt runs, or its outcome is not in the log yet.
+    pub(super) fn is_busy(&self) -> bool {
+        self.effects.is_busy()
     }
 
     /// An operator's entry has ended this effect.
@@ -331,6 +340,7 @@ impl Timers {
                         cluster is stopped, and this is no copy for tests: outrigger effects resume";
             warnings.push(held.to_owned());
         }
+        warnings.extend(self.lacks_look.then(|| LACKS_LOOK.to_owned()));
         let restless_ms = if view.copy.has_tables { RESTLESS_TABLES_MS } else { RESTLESS_MS };
         if self.restless_since_ms.is_some_and(|since_ms| now_ms >= since_ms + restless_ms) {
             let restless = "the program is woken without a pause: very many timers are due, each one sets \

@@ -253,9 +253,13 @@ impl DataDir {
     /// # Errors
     /// The node already belongs to a cluster, or the directory cannot be written.
     pub fn bootstrap_cluster(&mut self) -> Result<u128, IdentityError> {
-        let cluster = rand::random::<NonZeroU128>().get();
-        self.belong_to(cluster, true)?;
-        Ok(cluster)
+        self.bootstrap_cluster_as(rand::random())
+    }
+
+    /// The same, with an id that was drawn before.
+    pub(crate) fn bootstrap_cluster_as(&mut self, id: NonZeroU128) -> Result<u128, IdentityError> {
+        self.belong_to(id.get(), true)?;
+        Ok(id.get())
     }
 
     /// Records that the first configuration is durable in the log.

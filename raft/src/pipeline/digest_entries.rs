@@ -29,7 +29,7 @@ use tokio::sync::oneshot;
 pub use self::events::{EntriesActions, EntriesEvent, FetchFor, Submission, TaggedWrite};
 pub use self::freshness::{AgedMark, CopyAge, Mark};
 pub use self::greetings::{Greeted, Greeting, Heard, Turn};
-pub use crate::control::{Condition, Majority, Verdicts, role_name};
+pub use crate::control::{Condition, Fence, GAP_MS, Majority, Verdicts, role_name};
 
 use self::committed::Feed;
 use self::freshness::Freshness;
@@ -70,6 +70,8 @@ pub struct DigestEntries {
     next_id: u64,
     /// Proposals of the current step, by rising id, until the core has given them an index.
     proposed: VecDeque<(ProposalId, Waiting)>,
+    /// The writes that wait for a look at the bucket, or for the fence that a look has found.
+    held: Vec<Submission>,
     pending: Pending,
     commands_waiting: Tickets,
     peers_waiting: BTreeMap<Token, (oneshot::Sender<Envelope>, u64)>,
@@ -116,6 +118,7 @@ impl DigestEntries {
             now: 0,
             next_id: 1,
             proposed: VecDeque::new(),
+            held: Vec::new(),
             pending: Pending::default(),
             commands_waiting: Tickets::default(),
             peers_waiting: BTreeMap::new(),
@@ -175,9 +178,12 @@ impl DigestEntries {
         steady_ms: u64,
     ) -> EntriesActions {
         self.clock.advance(clock_ms, steady_ms);
-        if self.raft().role() == RoleName::Leader {
+        let leads = self.raft().role() == RoleName::Leader;
+        if leads {
             self.clock.note_leader(self.raft().hard_state().term);
         }
+        let lineage = self.commits.sessions().table().lineage();
+        self.controllers.fence.advance((clock_ms, steady_ms), leads, lineage);
         self.freshness.advance(clock_ms, steady_ms);
         let ticks = events.iter().take_while(|it| matches!(it, EntriesEvent::Tick)).count();
         let next = self.now + ticks.max(1) as u64;
@@ -188,6 +194,7 @@ impl DigestEntries {
         for event in events.drain(..) {
             self.handle_event(event, &mut proposals, &mut actions);
         }
+        self.release_held(&mut proposals);
         self.confirm_new_reads(&mut actions);
         if !proposals.is_empty() {
             let proposals = self.with_pauses(proposals);

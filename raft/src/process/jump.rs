@@ -16,6 +16,7 @@
 //! | 0 | 8 | last index of the old cluster |
 //! | 8 | 16 | origin |
 //! | 24 | 8 or 0 | the new index, if the operator has chosen one |
+//! | then | 17 | the id of the old cluster, and whether notes name this one as its successor. Release 0.1.22 has left both out |
 //! | then | 4 | CRC32C of the above |
 
 use std::fs::{self, File};
@@ -24,6 +25,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use protocol::machine::versions::LOADED_LINK;
+use protocol::tables::lineage::Restoration;
 
 use super::{RunError, StorageOptions, Stored};
 use crate::archive;
@@ -46,6 +48,15 @@ const FAR: u64 = 1 << 20;
 pub const MAX_FIRST_INDEX: u64 = MAX_CLOCK_US;
 /// With `--load`: the index at which the new cluster continues, in place of one from the clock.
 pub const FIRST_INDEX_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_FIRST_INDEX";
+/// With `--load`: the id of the new cluster, which a restore has named as the successor in its notes.
+pub const SUCCESSOR_VARIABLE: &str = "STARTED_WITH_OUTRIGGER_SUCCESSOR";
+
+/// Where the loaded data comes from. See [`Restoration`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Source {
+    pub(super) cluster: u128,
+    pub(super) is_replaced: bool,
+}
 
 /// A jump that has not happened yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +66,7 @@ pub(super) struct Jump {
     /// See [`Store::origin`].
     pub(super) origin: u128,
     pub(super) first: Option<Index>,
+    pub(super) source: Option<Source>,
 }
 
 impl Jump {
@@ -98,13 +110,17 @@ impl Jump {
 
         (is_whole && is_far && !is_behind(clock, session_table)).then(|| {
             let last = LogId::new(meta.last.term, index);
-            label(last, meta.membership.clone(), session_table.clone())
+            label(last, meta.membership.clone(), session_table.clone(), self.source)
         })
     }
 
     fn encode(self) -> Vec<u8> {
         let mut bytes = [&self.after.0.to_le_bytes()[..], &self.origin.to_le_bytes()].concat();
         bytes.extend(self.first.into_iter().flat_map(|first| first.0.to_le_bytes()));
+        if let Some(Source { cluster, is_replaced }) = self.source {
+            bytes.extend(cluster.to_le_bytes());
+            bytes.push(is_replaced.into());
+        }
         bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
         bytes
     }
@@ -112,9 +128,17 @@ impl Jump {
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (after, rest) = bytes.split_first_chunk()?;
         let (origin, rest) = rest.split_first_chunk()?;
+        let (rest, _checksum) = rest.split_last_chunk::<4>()?;
+        let (rest, source) = match rest.split_last_chunk::<17>() {
+            Some((rest, [cluster @ .., flag])) => {
+                let cluster = u128::from_le_bytes(*cluster);
+                (rest, Some(Source { cluster, is_replaced: *flag == 1 }))
+            }
+            None => (rest, None),
+        };
         let first = rest.first_chunk().map(|first| Index(u64::from_le_bytes(*first)));
         let (after, origin) = (Index(u64::from_le_bytes(*after)), u128::from_le_bytes(*origin));
-        let jump = Self { after, origin, first };
+        let jump = Self { after, origin, first, source };
         (jump.encode() == bytes).then_some(jump)
     }
 }
@@ -145,7 +169,8 @@ pub(super) fn attempt(
         store.set_origin(jump.origin);
         let state = store.read(&whole)?;
         let membership = whole.meta.membership;
-        let whole = Whole { state, session_table, membership, end: wal.last() };
+        let whole =
+            Whole { state, session_table, membership, end: wal.last(), source: jump.source };
         whole.jump(jump.first, &mut wal, &store, cluster)?;
     }
     // Without the file `jump`, a snapshot of the old cluster would be refused.
@@ -168,6 +193,7 @@ pub(super) struct Whole {
     pub(super) membership: Membership,
     /// The last entry that has an old index.
     pub(super) end: LogId,
+    pub(super) source: Option<Source>,
 }
 
 impl Whole {
@@ -179,7 +205,7 @@ impl Whole {
         store: &Store,
         cluster: u128,
     ) -> Result<(), RunError> {
-        let Self { state, session_table, membership, end } = self;
+        let Self { state, session_table, membership, end, source } = self;
         let clock = clock();
         let next = end.index.next();
         let index = first.map_or_else(|| new_index(clock, end.index), |first| first.max(next));
@@ -191,7 +217,7 @@ impl Whole {
         }
 
         let Label { meta, session_table } =
-            label(LogId::new(end.term, index), membership, session_table);
+            label(LogId::new(end.term, index), membership, session_table, source);
         store.copy_state(state, &meta, cluster, &session_table.encode())?;
         wal.compact(&meta).map_err(FatalError::from)?;
         announce(end.index, index, &session_table);
@@ -200,12 +226,19 @@ impl Whole {
 }
 
 /// Returns what the loaded state has in its snapshot at the new index.
-fn label(last: LogId, membership: Membership, session_table: SessionTable) -> Label {
+fn label(
+    last: LogId,
+    membership: Membership,
+    session_table: SessionTable,
+    source: Option<Source>,
+) -> Label {
     let mut sessions = Sessions::from_table(session_table);
     sessions.advance(last.index);
     sessions.compacted(last.index);
     // The old cluster may have performed them, or may still run.
-    sessions.begin_after_load();
+    let Source { cluster, is_replaced } = source.unwrap_or_default();
+    let source = format!("{cluster:032x}");
+    sessions.begin_after_load(Restoration { source, is_successor: is_replaced });
 
     let meta = SnapshotMeta { last, membership, membership_index: last.index };
     Label { meta, session_table: sessions.session_table() }
@@ -264,7 +297,7 @@ mod tests {
                 membership_index: Index(1),
             };
             let taken = Label { meta, session_table: Sessions::after(last.index).session_table() };
-            let jump = Jump { after: Index(8), origin: 7, first: first.map(Index) };
+            let jump = Jump { after: Index(8), origin: 7, first: first.map(Index), source: None };
 
             let ends =
                 jump.at_once(&taken).map(|it| [it.meta.last.index, it.session_table.last_index()]);
@@ -274,7 +307,7 @@ mod tests {
 
     #[test]
     fn damaged_jump_file_is_refused() {
-        let jump = Jump { after: Index(8), origin: 7, first: None };
+        let jump = Jump { after: Index(8), origin: 7, first: None, source: None };
         assert_eq!(Jump::decode(&jump.encode()), Some(jump));
         for at in 0..jump.encode().len() {
             let mut bytes = jump.encode();

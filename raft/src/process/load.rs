@@ -1,6 +1,7 @@
 //! `--load`: a new cluster that begins with a saved state, or with the data of a node whose cluster
 //! has lost most of its nodes. The copy of a log has the old indexes, until it [jumps](super::jump).
 
+use std::num::NonZeroU128;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use std::{fs, io};
 use protocol::machine::versions::LOADED_LINK;
 use protocol::tables::later_effects;
 
-use super::jump::{FIRST_INDEX_VARIABLE, Jump, Whole};
+use super::jump::{FIRST_INDEX_VARIABLE, Jump, SUCCESSOR_VARIABLE, Source, Whole};
 use super::stored::Stored;
 use super::{RunError, StorageOptions};
 use crate::consensus::{
@@ -114,10 +115,14 @@ pub(super) fn load(
     if !is_blank || store.newest().is_some() {
         return Err(RunError::LoadOverLog { directory: data_dir.path().to_owned() });
     }
+    let named = std::env::var(SUCCESSOR_VARIABLE).ok();
+    let named = named.and_then(|id| NonZeroU128::from_str_radix(&id, 16).ok());
     let cluster = match identity.cluster {
         Some(cluster) => cluster,
-        None => data_dir.bootstrap_cluster()?,
+        None => data_dir.bootstrap_cluster_as(named.unwrap_or_else(rand::random))?,
     };
+    let is_replaced = named.is_some_and(|id| id.get() == cluster);
+    let from = Some(Source { cluster: saved.cluster, is_replaced });
     let membership = Membership {
         voters: [identity.node].into(),
         nodes: [(identity.node, info)].into(),
@@ -125,11 +130,11 @@ pub(super) fn load(
     };
     let origin = saved.origin;
     store.set_origin(origin);
-    let is_jump_due = saved.write(log, &store, cluster, &membership, first)?;
+    let is_jump_due = saved.write(log, &store, cluster, &membership, (first, from))?;
     link_to_source(source, data_dir)?;
     keep_later_effects(source, data_dir)?;
     if is_jump_due {
-        Jump { after: last.index, origin, first }.write(data_dir, &**disk)?;
+        Jump { after: last.index, origin, first, source: from }.write(data_dir, &**disk)?;
     }
     data_dir.finish_bootstrap()?;
     tracing::info!(
@@ -151,7 +156,7 @@ fn link_to_source(source: &Path, data_dir: &DataDir) -> Result<(), IdentityError
     linked.map_err(|source| IdentityError::Io { path, source })
 }
 
-/// The directory of an unpacked archive is deleted after the load.
+/// Release 0.1.22 may have unpacked the archive. That directory is deleted after the load.
 fn keep_later_effects(source: &Path, data_dir: &DataDir) -> Result<(), IdentityError> {
     let (from, path) =
         (source.join(later_effects::FILE), data_dir.path().join(later_effects::FILE));
@@ -169,6 +174,8 @@ struct Saved {
     term: Term,
     /// See [`Store::origin`].
     origin: u128,
+    /// The cluster that has had this state last.
+    cluster: u128,
 }
 
 struct SavedSnapshot {
@@ -203,9 +210,9 @@ impl Saved {
         let table = table.map_err(|source| RunError::SessionTable { snapshot: last, source })?;
         // Without the sessions: the table can be newer than the state in this file.
         let session_table = table.without_sessions(last.index);
-        let origin = state.origin();
+        let (origin, cluster) = (state.origin(), state.cluster());
         let snapshot = Some(SavedSnapshot { last, session_table, state, is_unchanged: false });
-        Ok(Self { snapshot, log: None, term: last.term, origin })
+        Ok(Self { snapshot, log: None, term: last.term, origin, cluster })
     }
 
     /// Opens the data of a stopped node.
@@ -222,8 +229,11 @@ impl Saved {
         if wal.last() == LogId::default() {
             return Err(RunError::NothingToLoad);
         }
-        let origin = Jump::read(&data_dir)?.map(|jump| jump.origin).or(store.origin());
-        let origin = origin.or(data_dir.identity().cluster).ok_or(RunError::NothingToLoad)?;
+        let (jump, own) = (Jump::read(&data_dir)?, data_dir.identity().cluster);
+        let origin = jump.map(|jump| jump.origin).or(store.origin());
+        let origin = origin.or(own).ok_or(RunError::NothingToLoad)?;
+        let cluster = jump.and_then(|jump| jump.source).map(|source| source.cluster);
+        let cluster = cluster.or(own).unwrap_or(origin);
         let snapshot = match store.newest().zip(session_table) {
             Some((newest, session_table)) => Some(SavedSnapshot {
                 last: newest.meta.last,
@@ -234,7 +244,8 @@ impl Saved {
             }),
             None => None,
         };
-        Ok(Self { snapshot, term: wal.hard_state().term, log: Some((wal, data_dir)), origin })
+        let term = wal.hard_state().term;
+        Ok(Self { snapshot, term, log: Some((wal, data_dir)), origin, cluster })
     }
 
     /// Writes the snapshot, and the entries after it, for a cluster with this membership. Returns
@@ -245,12 +256,12 @@ impl Saved {
         store: &Store,
         cluster: u128,
         membership: &Membership,
-        first: Option<Index>,
+        (first, source): (Option<Index>, Option<Source>),
     ) -> Result<bool, RunError> {
         if let Some(SavedSnapshot { last, session_table, state, is_unchanged }) = self.snapshot {
             let membership = membership.clone();
             if self.log.is_none() {
-                let whole = Whole { state, session_table, membership, end: last };
+                let whole = Whole { state, session_table, membership, end: last, source };
                 whole.jump(first, &mut log, store, cluster)?;
             } else {
                 let meta = SnapshotMeta { last, membership, membership_index: last.index };
@@ -395,7 +406,7 @@ mod tests {
             let config = config(&new);
             let mut data_dir = DataDir::open(&new.join("raft")).unwrap();
             load(&config, &old, NodeInfo::default(), &mut data_dir, &disk).unwrap();
-            let due = Jump { after: Index(8), origin: 7, first: None };
+            let due = Jump { after: Index(8), origin: 7, first: None, source: None };
             assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), Some(due));
             let store = Stored::open(&disk, &StorageOptions::of(&config, &data_dir)).unwrap().store;
             store.set_origin(due.origin);
@@ -430,7 +441,9 @@ mod tests {
 
         // The new node does not depend on the old one. Here, its snapshot has all entries.
         fs::remove_dir_all(&old).unwrap();
-        Jump { after: Index(5), origin: 7, first: None }.write(&data_dir, &*disk).unwrap();
+        Jump { after: Index(5), origin: 7, first: None, source: None }
+            .write(&data_dir, &*disk)
+            .unwrap();
         assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), None);
 
         let options = StorageOptions::of(&config, &data_dir);

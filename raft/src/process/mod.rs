@@ -40,7 +40,7 @@ pub use self::error::RunError;
 pub use self::load::check_source;
 pub use self::main::main;
 pub use self::stored::{StorageOptions, Stored};
-pub use jump::{FIRST_INDEX_VARIABLE, MAX_FIRST_INDEX};
+pub use jump::{FIRST_INDEX_VARIABLE, MAX_FIRST_INDEX, SUCCESSOR_VARIABLE};
 pub use replay::SCRATCH_VARIABLE;
 
 use self::start::Opened;

@@ -222,7 +222,7 @@ mod tests {
         let (inbox, mut events) = mpsc::channel(1);
         let (snapshot_requests, stop) = (mpsc::channel(1).0, watch::Sender::new(false));
         let mut tasks = Spawner::default();
-        let jump = Jump { after: Index(7), origin: 1, first: None };
+        let jump = Jump { after: Index(7), origin: 1, first: None, source: None };
         Replay { jump, relabelling: Arc::default(), snapshot_requests, stop, inbox }.spawn(
             &mut tasks,
             &mut events,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protocol::client::SubmitError;
 use protocol::tables::edits::Edit;
-use protocol::tables::lineage::Lineage;
+use protocol::tables::lineage::{Lineage, Restoration};
 
 use super::SessionTable;
 use crate::command::{Command, Kind};
@@ -35,10 +35,12 @@ impl SessionTable {
     }
 
     /// The notes were for the old cluster.
-    pub(super) fn lift_fence(&mut self) {
+    pub(super) fn note_restoration(&mut self, restoration: Restoration) {
         let lineage = Arc::make_mut(&mut self.lineage);
         lineage.fence = None;
-        lineage.overruled.clear();
+        // No note has this id. But release 0.1.22 refuses a snapshot whose lineage has only what it does not know.
+        lineage.overruled = vec![restoration.source.clone()];
+        lineage.restoration = Some(restoration);
     }
 }
 
@@ -58,7 +60,7 @@ mod tests {
 
     #[test]
     fn fence_refuses_only_new_commands_and_lasts_until_a_restore() {
-        let note = Succession { id: "a".into(), cluster: "c".into(), user: "u".into(), time_ms: 1 };
+        let note = Succession { id: "a".into(), ..Succession::default() };
         let mut sessions = Sessions::default();
         sessions.fold(Index(1), &command(Kind::OpenSession, 0, 0));
         assert_eq!(sessions.fold(Index(2), &command(Kind::Apply, 1, 0)), Verdict::Apply);
@@ -78,7 +80,7 @@ mod tests {
             );
         }
 
-        sessions.begin_after_load();
+        sessions.begin_after_load(Restoration::default());
         assert_eq!(sessions.fold(Index(8), &command(Kind::Apply, 1, 1)), Verdict::Apply);
     }
 }

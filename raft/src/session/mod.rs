@@ -40,6 +40,7 @@ use protocol::client::{Outcome, SubmitError};
 use protocol::level::Level;
 use protocol::machine::Capabilities;
 use protocol::machine::versions::Version;
+use protocol::tables::lineage::Restoration;
 use protocol::tables::rejection::Rejection;
 use ring::digest;
 
@@ -278,8 +279,8 @@ impl Sessions {
     }
 
     /// For a cluster that begins with this table. It holds all effects until an entry resumes them, if there can be any.
-    pub(crate) fn begin_after_load(&mut self) {
-        self.table.lift_fence();
+    pub(crate) fn begin_after_load(&mut self, restoration: Restoration) {
+        self.table.note_restoration(restoration);
         // Otherwise its first `rollback` would count as the repetition of one in the old cluster.
         self.table.resolution.iter_mut().for_each(|it| it.brakes.is_rolled_back = false);
         self.table.holds_effects = Capabilities::of_type(&self.table.machine).has_user_code();

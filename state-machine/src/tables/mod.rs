@@ -54,6 +54,7 @@ pub use self::storage::{KIND as SNAPSHOT_OF_TABLES, share_base};
 pub use self::tools::export::{ExportError, export};
 pub use self::tools::logged::{Logged, PlannedEffect};
 pub(crate) use self::tools::simulation;
+pub use self::work::later_effects::writes_of_later_effects;
 pub(crate) use self::work::{
     Broken, EffectOptions, End, MAX_LINE_BYTES, OneRequest, QUERY_LIMIT, Remarks, Reply, Rules,
     Run, Said, even_null, long_result, numbers::Ending, replaced::Replaced, request,

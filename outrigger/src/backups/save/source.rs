@@ -15,7 +15,6 @@ use protocol::client::operator::{CallError, Operator, Request};
 use protocol::client::schedules::{Schedules, safe_name};
 use protocol::large_file::{self, Paced};
 use protocol::settings::environment;
-use protocol::tables::lineage::Lineage;
 use protocol::token::Token;
 use protocol::wire::{Connection, MAX_DEADLINE};
 use raft::snapshots::storage;
@@ -181,14 +180,6 @@ impl Source {
             .iter()
             .filter_map(|it| runtime.block_on(tell(it)).ok().flatten())
             .max_by_key(|it| it.noted_ms)
-    }
-
-    /// Sends the leader a request that it answers with its lineage.
-    pub(super) fn lineage_after(&self, request: &Request) -> Result<Lineage> {
-        let leader = self.by_progress()?.into_iter().next().ok_or_else(|| anyhow!(NO_ANSWER))?;
-        runtime()?.block_on(async {
-            Ok(self.operator(&leader).await?.call(request, CONNECT_LIMIT).await?)
-        })
     }
 
     /// Returns when a backup of this schedule has last passed its trial, as far as the leader knows.

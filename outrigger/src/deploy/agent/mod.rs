@@ -38,7 +38,7 @@ pub(crate) use self::host_watch::watch_host;
 pub(crate) use self::web_keeper::keep_web;
 use super::messages::{ANSWER_PREFIX, Facts, Failure, Request, SILENCE};
 use super::setup::UNWATCHED;
-use crate::backups::succession;
+use crate::backups::succession::takeover::replace_late;
 use crate::os::output::print;
 use crate::os::waiting::pause;
 
@@ -122,9 +122,12 @@ impl Agent {
             }
             Request::TryBucket(access) => return Ok(json!(probes::try_bucket(&access)?)),
             Request::ListBucket(access) => return Ok(json!(probes::list_bucket(&access)?)),
-            Request::Replace { access, clusters, user } => probes::in_bucket(&access, |prefix| {
-                clusters.iter().try_for_each(|id| succession::write_note(prefix, id, &user))
-            })?,
+            Request::CheckTakeover { source, target, cluster, replaces, has_moment } => {
+                probes::check_takeover((&source, &cluster), &target, &replaces, has_moment)?;
+            }
+            Request::Replace { access, own, clusters, user } => {
+                probes::in_bucket(&access, |prefix| replace_late(prefix, &own, &clusters, &user))?;
+            }
             Request::Lineage => return Ok(json!(node::lineage())),
             Request::NoteCommit { version, commit } => node::note_commit(version, commit)?,
             Request::Begin(tree) => return Ok(json!(self.incoming.begin(tree)?)),

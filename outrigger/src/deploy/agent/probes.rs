@@ -15,8 +15,9 @@ use protocol::client::overview::size_text;
 use tempfile::NamedTempFile;
 
 use super::{command, run};
-use crate::backups::places;
-use crate::backups::succession::Folders;
+use crate::backups::succession::folders::Folders;
+use crate::backups::succession::takeover::{Request, Takeover};
+use crate::backups::{places, restore};
 use crate::deploy::messages::{BucketAccess, Runtime};
 use crate::deploy::setup::{DATA, GROUP, HTTP_PORT};
 
@@ -148,7 +149,27 @@ pub(super) fn try_bucket(access: &BucketAccess) -> Result<Vec<String>> {
 }
 
 pub(super) fn list_bucket(access: &BucketAccess) -> Result<Folders> {
-    in_bucket(access, Folders::below)
+    in_bucket(access, |prefix| Folders::below(prefix))
+}
+
+pub(super) fn check_takeover(
+    (source, cluster): (&BucketAccess, &str),
+    target: &BucketAccess,
+    replaces: &[String],
+    has_moment: bool,
+) -> Result<()> {
+    let check = |source: &Bucket, target: &Bucket| {
+        let request = Request {
+            source: Some((source, cluster)),
+            target: Some(target),
+            replaces,
+            has_moment,
+            earlier_id: restore::earlier_id(Path::new(DATA)),
+            new_id: restore::draw_id(),
+        };
+        Takeover::check(request).map(drop)
+    };
+    in_bucket(source, |source| in_bucket(target, |target| check(source, target)))
 }
 
 /// Stands in for a node. Dropping it frees the ports.

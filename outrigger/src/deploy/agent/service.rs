@@ -11,6 +11,7 @@ use protocol::internal::system::own_file;
 use protocol::keys::KEY_FILE;
 
 use super::{command, libraries, run, trees};
+use crate::backups::restore;
 use crate::deploy::messages::Facts;
 use crate::deploy::setup::{self, DATA, EXECUTABLE, GROUP, STAMP_VARIABLE};
 use crate::deploy::sum_of;
@@ -141,7 +142,11 @@ pub(super) fn enable() -> Result<()> {
 pub(super) fn set_aside() -> Result<()> {
     systemctl(&["stop"])?;
     ensure!(look()?.cluster.is_none(), "its node has joined a cluster meanwhile");
-    Ok(fs::rename(PRIVATE_DATA, format!("{PRIVATE_DATA}.unused-{}", protocol::wall_clock_ms()))?)
+    let earlier_id = restore::earlier_id(Path::new(PRIVATE_DATA));
+    fs::rename(PRIVATE_DATA, format!("{PRIVATE_DATA}.unused-{}", protocol::wall_clock_ms()))?;
+
+    // The notes of an interrupted restore name it, so only a cluster with this id can finish that restore.
+    earlier_id.map_or(Ok(()), |id| restore::keep_id(Path::new(PRIVATE_DATA), &id))
 }
 
 /// systemd gives the directory to the service's user when it starts the node.

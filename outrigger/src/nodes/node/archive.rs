@@ -9,7 +9,7 @@ use std::thread::Builder;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
-use bucket::{KEY_VARIABLE, Secrets};
+use bucket::{Bucket, KEY_VARIABLE, Secrets};
 use clap::Args;
 use protocol::large_file;
 use serde::Serialize;
@@ -18,7 +18,8 @@ use tracing::{info, warn};
 use super::waiting::Waiting;
 use crate::backups::places::{self, CREDENTIALS_VARIABLE};
 use crate::backups::save::LAST_UPLOAD;
-use crate::backups::succession;
+use crate::backups::succession::folders::Folders;
+use crate::backups::succession::takeover;
 use crate::os::error::usage;
 use crate::os::shell::{for_shell, invoked_as};
 use crate::os::waiting::pause;
@@ -63,6 +64,25 @@ impl Drop for Kept {
     }
 }
 
+/// An empty node cannot begin a cluster while its bucket is down.
+fn until_listed<T>(list: impl Fn() -> Result<T>, waiting: &mut Waiting) -> T {
+    let mut told = String::new();
+    loop {
+        match list() {
+            Ok(listed) => return listed,
+            Err(error) if error.to_string() == told => {}
+            Err(error) => {
+                told = error.to_string();
+                warn!(
+                    "this node is empty, and begins no cluster before it has seen that there is no archive of another one: {told}"
+                );
+                waiting.set(&format!("its bucket, which may have an archive: {told}"));
+            }
+        }
+        pause(RETRY);
+    }
+}
+
 impl ArchiveArgs {
     pub(super) fn use_secrets(&self) {
         places::SECRETS.get_or_init(|| Secrets {
@@ -85,15 +105,26 @@ impl ArchiveArgs {
         places::secrets().keys().and_then(|it| it.check()).map_err(usage)
     }
 
-    /// A restore into the prefix of its source is seldom a test.
-    pub(super) fn warn_of_predecessor(&self, source: &Path) {
-        let own = self.archive.as_deref().and_then(|place| bucket::Address::parse(place).ok());
-        let Ok((prefix, id)) = succession::prefix_of(source) else { return };
-        if own.as_ref() == Some(prefix.address())
-            && let Some(id) = id.or_else(|| places::clusters_in(&prefix).ok()?.pop())
-        {
-            warn!("{}", succession::not_replaced(&id));
-        }
+    pub(super) fn prefix(&self) -> Result<Option<Bucket>> {
+        self.archive.as_deref().map(places::open_bucket).transpose()
+    }
+
+    /// `new-cluster` may not have seen this setting, and another restore may have followed it. `own` is the id that it has drawn.
+    pub(super) fn look_before_loading(
+        &self,
+        directory: &Path,
+        own: Option<&str>,
+        waiting: &mut Waiting,
+    ) -> Result<()> {
+        let Some(bucket) = self.prefix()? else { return Ok(()) };
+        let folders = until_listed(|| Folders::below(&bucket), waiting);
+
+        takeover::check_is_alone(&folders, own, &bucket.address().to_string()).map_err(|error| {
+            usage(format!(
+                "this node begins no cluster with its restored data: {error}\nThat data may be outdated by now. So empty {}, and restore again",
+                directory.display()
+            ))
+        })
     }
 
     /// A node never restores by itself, because the old machine may still be alive. But it must not begin empty, either.
@@ -102,22 +133,8 @@ impl ArchiveArgs {
         directory: &Path,
         waiting: &mut Waiting,
     ) -> Result<()> {
-        let Some(place) = &self.archive else { return Ok(()) };
-        let (bucket, mut told) = (places::open_bucket(place)?, String::new());
-        let ids = loop {
-            match places::clusters_in(&bucket) {
-                Ok(ids) => break ids,
-                Err(error) if error.to_string() == told => {}
-                Err(error) => {
-                    told = error.to_string();
-                    warn!(
-                        "this node is empty, and begins no cluster before it has seen that there is no archive: {told}"
-                    );
-                    waiting.set(&format!("its bucket, which may have an archive: {told}"));
-                }
-            }
-            pause(RETRY);
-        };
+        let Some(bucket) = self.prefix()? else { return Ok(()) };
+        let ids = until_listed(|| places::clusters_in(&bucket), waiting);
         let address = bucket.address();
         let id = match &ids[..] {
             [] => return Ok(()),

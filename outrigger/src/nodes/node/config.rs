@@ -12,6 +12,7 @@ use protocol::settings::{
     self, DaemonSettings, File, Layers, Merged, NODE_FILE_VARIABLE, Program, Row, SettingError,
     Source, Sources,
 };
+use raft::membership::identity;
 
 use super::Node;
 use crate::os::error::usage;
@@ -64,7 +65,9 @@ impl Config {
         if let Some(file) = &file {
             node.variables.push((NODE_FILE_VARIABLE, path_for_processes(file)?));
         }
-        let is_strict = file.is_some() || given.common.print_config;
+        // A restore stops the old cluster, so it must not fail afterwards for a wrong flag.
+        let restores = given.load.is_some() && !identity::exists(&node.dir.join("raft"));
+        let is_strict = file.is_some() || given.common.print_config || restores;
         let mut config = Self { given, node, etcd_port: None, file, rows: Vec::new() };
         match config.add_rows(own_keys, &sources) {
             Err(error) if is_strict => Err(error),

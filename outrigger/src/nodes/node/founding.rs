@@ -2,17 +2,22 @@
 
 use std::fs;
 use std::path::Path;
+use std::thread::Builder;
 
 use anyhow::{Result, bail, ensure};
+use protocol::internal::this_user;
 use protocol::machine::versions::LOADED_LINK;
 use protocol::member::PEERS_FILE;
 use raft::archive::Archive;
 use raft::membership::{identity, start_over};
+use raft::process::SUCCESSOR_VARIABLE;
 use tracing::warn;
 
 use super::new_cluster::Order;
 use super::waiting::Waiting;
 use super::{Node, all_new};
+use crate::backups::restore::{Fetched, SUCCESSOR_FILE};
+use crate::backups::succession::{self, takeover};
 use crate::os::error::usage;
 use crate::os::shell::{for_shell, invoked_as};
 use crate::supervisor::{
@@ -22,6 +27,7 @@ use crate::supervisor::{
 /// Sets the `bootstrap` and the `load` of a node, which has neither so far. `directory` is the real path of its data.
 pub(super) fn decide(given: &Node, node: &mut NodeSettings, directory: &Path) -> Result<()> {
     if identity::has_cluster(&directory.join("raft")) {
+        replace_late(given, directory)?;
         return continue_with_data(node, directory);
     }
 
@@ -46,9 +52,36 @@ pub(super) fn decide(given: &Node, node: &mut NodeSettings, directory: &Path) ->
     Ok(())
 }
 
+/// `--replaces` still works for a cluster that has begun without it. The node does not wait for that, because the flag may only have stayed in its unit.
+fn replace_late(given: &Node, directory: &Path) -> Result<()> {
+    let own = identity::cluster_of(&directory.join("raft")).ok().flatten();
+    let Some(own) = own.filter(|_| !given.replaces.is_empty()) else { return Ok(()) };
+    let of_source = || Some(succession::prefix_of(given.load.as_deref()?).ok()?.0);
+    let Some(prefix) = given.archive.prefix().ok().flatten().or_else(of_source) else {
+        warn!(
+            "--replaces has no effect, because neither --archive nor --load names a bucket. Stop the old cluster yourself"
+        );
+        return Ok(());
+    };
+
+    let (own, replaces) = (format!("{own:032x}"), given.replaces.clone());
+    let work = move || match takeover::replace_late(&prefix, &own, &replaces, &this_user()) {
+        Ok(clusters) => {
+            for cluster in clusters {
+                warn!(
+                    "--replaces has ended the cluster {cluster} only now. It stops within a minute, and this cluster lacks what it has done since the restore"
+                );
+            }
+        }
+        Err(error) => warn!("--replaces has had no effect at this start: {error}"),
+    };
+    Builder::new().name("replaces".to_owned()).spawn(work)?;
+    Ok(())
+}
+
 fn continue_with_data(node: &mut NodeSettings, directory: &Path) -> Result<()> {
-    // Neither exists after the second start.
-    for used in [ORDER_FILE, FETCHED] {
+    // None of them exists after the second start.
+    for used in [ORDER_FILE, FETCHED, SUCCESSOR_FILE] {
         drop(fs::remove_file(directory.join(used)));
     }
     // A load that was interrupted still needs the versions of the program from its source.
@@ -93,6 +126,8 @@ fn follow(
             )));
         }
         given.archive.look_before_founding(directory, waiting)?;
+    } else {
+        given.archive.look_before_loading(directory, order.successor.as_deref(), waiting)?;
     }
 
     // The command may have been typed on a machine whose cluster is alive, so the node looks for that first.
@@ -100,6 +135,7 @@ fn follow(
     node.bootstrap = if skips_look { Bootstrap::Now } else { Bootstrap::IfNone };
     node.load = order.load.as_ref().map(|load| directory.join(load));
     node.variables.extend(first_index_variable(order.first_index));
+    node.variables.extend(order.successor.as_ref().map(|id| (SUCCESSOR_VARIABLE, id.into())));
     check_load(node.load.as_deref())
 }
 
@@ -116,8 +152,9 @@ fn found_for_all(
         if Archive::is_at(source) || bucket::Address::is_meant(source) {
             waiting.set(&format!("its data, which it reads from the archive {}", source.display()));
         }
-        let fetched = given.restore(source, Some(&node.programs)).fetch(directory)?;
-        order = Order { load: Some(std::path::absolute(fetched)?), first_index: given.first_index };
+        let Fetched { path, successor } = given.restore(source, Some(&node.programs), directory)?;
+        let load = Some(std::path::absolute(path)?);
+        order = Order { load, first_index: given.first_index, successor };
     } else {
         given.check_without_load()?;
         // Before the order is written, so that the start after a refusal asks the other nodes again.

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::config::Config;
 use super::{Node, check_directory};
+use crate::backups::restore::Fetched;
 use crate::os::error::usage;
 use crate::os::files::{real_path, replace_with};
 use crate::os::output::succeed_with;
@@ -35,6 +36,9 @@ pub(super) struct Order {
     /// What `raft` loads. A relative path begins in the node's directory, which the service may see at another place.
     pub(super) load: Option<PathBuf>,
     pub(super) first_index: Option<u64>,
+    /// See [`Fetched::successor`].
+    #[serde(default)]
+    pub(super) successor: Option<String>,
 }
 
 impl Order {
@@ -59,7 +63,9 @@ impl Order {
     /// Fetches the data that the settings name into the directory, and returns the order to begin with it.
     fn to_load(source: &Path, given: &Node, directory: &Path) -> Result<Self> {
         check_load(Some(source))?;
-        let fetched = given.restore(source, None).fetch(directory)?;
+        given.programs.check()?;
+        given.archive.check()?;
+        let Fetched { path: fetched, successor } = given.restore(source, None, directory)?;
 
         let load = if let Ok(inside) = fetched.strip_prefix(directory) {
             inside.to_owned()
@@ -72,7 +78,7 @@ impl Order {
                 .map_err(|error| anyhow!("cannot copy {}: {error}", fetched.display()))?;
             FETCHED.into()
         };
-        Ok(Self { load: Some(load), first_index: given.first_index })
+        Ok(Self { load: Some(load), first_index: given.first_index, successor })
     }
 }
 

@@ -42,12 +42,7 @@ impl World {
             let fence = &mut self.features.fence;
             fence.restores += 1;
             let id = fence.restores.to_string();
-            fence.note = Some(Succession {
-                id,
-                cluster: String::new(),
-                user: "admin".to_owned(),
-                time_ms: 0,
-            });
+            fence.note = Some(Succession { id, ..Succession::default() });
         }
 
         let looks = self.features.rng.random_ratio(1, 3);
@@ -55,7 +50,8 @@ impl World {
         let fence = &mut self.features.fence;
         let Some(raft) = &mut self.slots[slot].raft else { return };
         if looks {
-            raft.inbox.push(EntriesEvent::Looked(fence.note.clone().map(Box::new)));
+            let note = fence.note.clone().map(Box::new);
+            raft.inbox.push(EntriesEvent::Looked { began_ms: None, note });
             fence.note.take_if(|note| fence.overruled.contains(&note.id));
         }
         if let Some(standing) = fence.standing.as_ref().filter(|_| overrules) {

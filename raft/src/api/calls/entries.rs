@@ -40,6 +40,9 @@ impl ClientServer {
             Err(StageError::NotReady | StageError::Final(SubmitError::Busy)) => {
                 Err(OperationError::Busy)
             }
+            Err(StageError::Final(
+                SubmitError::Refused { reason } | SubmitError::Declined { reason, .. },
+            )) if kind == Kind::Event => Err(OperationError::Refused { reason }),
             Err(StageError::Final(error)) => Err(unknown(&error.to_string())),
         }
     }

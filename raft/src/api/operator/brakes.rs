@@ -67,9 +67,9 @@ impl Repair<'_> {
             Request::LaterEffects { offset } => {
                 json!(restored::later_effects(&server.shared, offset).await?)
             }
-            Request::Lineage => json!(lineage::known(&server.shared).await?),
-            Request::NoteSuccessor { note } => {
-                json!(lineage::note_look(&server.shared, note).await?)
+            Request::Lineage => json!(lineage::fence_status(&server.shared).await?),
+            Request::NoteSuccessor { note, began_ms } => {
+                json!(lineage::note_look(&server.shared, began_ms, note).await?)
             }
             Request::Overrule { note, user } => {
                 json!(

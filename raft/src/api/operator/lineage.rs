@@ -6,7 +6,7 @@ use std::time::Instant;
 use protocol::client::operation::OperationError;
 use protocol::machine::decisions::{Decision, MAX_REASON_BYTES, Outcome};
 use protocol::machine::versions::Version;
-use protocol::tables::lineage::{Change, Commit, Lineage, Succession, safe};
+use protocol::tables::lineage::{Change, Commit, FenceStatus, GAP, Lineage, Succession, safe};
 
 use super::OperatorServer;
 use super::error::CallError;
@@ -20,20 +20,25 @@ pub(super) async fn known(node: &Handles) -> Result<Arc<Lineage>, CallError> {
     ask(&node.inbox, EntriesEvent::Lineage).await.ok_or(CallError::Stopping)
 }
 
+pub(super) async fn fence_status(node: &Handles) -> Result<Box<FenceStatus>, CallError> {
+    ask(&node.inbox, EntriesEvent::FenceStatus).await.ok_or(CallError::Stopping)
+}
+
 /// The leader itself writes the entry, so that it tries until that works.
 pub(super) async fn note_look(
     node: &Handles,
+    began_ms: Option<u64>,
     note: Option<Succession>,
-) -> Result<Arc<Lineage>, CallError> {
+) -> Result<Box<FenceStatus>, CallError> {
     let cluster = format!("{:032x}", node.node.cluster().ok_or(CallError::NoCluster)?);
     if note.as_ref().is_some_and(|note| note.cluster != cluster) {
         return Err(CallError::Refused("the note is for another cluster".to_owned()));
     }
 
     let note = note.map(|it| Box::new(Succession { id: safe(&it.id), user: safe(&it.user), ..it }));
-    let sent = node.inbox.send(EntriesEvent::Looked(note)).await;
+    let sent = node.inbox.send(EntriesEvent::Looked { began_ms, note }).await;
     sent.map_err(|_closed| CallError::Stopping)?;
-    known(node).await
+    fence_status(node).await
 }
 
 /// A call that writes an entry.
@@ -49,6 +54,7 @@ impl Writing<'_> {
         let server = self.server;
         let lineage = known(&server.shared).await?;
         match &lineage.fence {
+            None if note == GAP => self.overrule_gap(user).await,
             None => Ok(false),
             Some(fence) if fence.id == note => {
                 let change = Change::Overrule { note: fence.id.clone(), user: safe(user) };
@@ -60,6 +66,23 @@ impl Writing<'_> {
                 fence.reason()
             ))),
         }
+    }
+
+    async fn overrule_gap(self, user: &str) -> Result<bool, CallError> {
+        let server = self.server;
+        let leader = *server.shared.leader.borrow();
+        if leader != Some(server.shared.node.id) {
+            return Err(server.not_leader(leader).into());
+        }
+
+        let answer = ask(&server.shared.inbox, EntriesEvent::OverruleGap).await;
+        let has_waited = answer.ok_or(CallError::Stopping)?;
+        if has_waited {
+            let what = format!("effects without a look at the bucket, as {}", safe(user));
+            tracing::warn!(client = server.who(), "an admin asks for {what}");
+            OperatorServer::new(server.clone()).note(Tagged::Operation(what)).await;
+        }
+        Ok(has_waited)
     }
 
     pub(super) async fn note_commit(

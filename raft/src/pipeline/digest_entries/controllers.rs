@@ -30,7 +30,7 @@ impl DigestEntries {
         self
     }
 
-    /// Sets whether this node starts an archiver when it leads. After an outage, effects then wait for its first look.
+    /// Sets whether this node starts an archiver when it leads. After a gap, the cluster then waits for its look.
     #[must_use]
     pub fn with_archiver(mut self, has_archiver: bool) -> Self {
         self.controllers.fence.has_archiver = has_archiver;

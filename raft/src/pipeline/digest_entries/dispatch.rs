@@ -53,7 +53,7 @@ impl DigestEntries {
                 let status = self.raft().status();
                 self.reports.note(status.id, &status).lack_of_room = lack;
             }
-            EntriesEvent::Submit(submission) => self.admit(submission, proposals),
+            EntriesEvent::Submit(submission) => self.admit_or_hold(submission, proposals),
             EntriesEvent::Write(write) => self.admit_tagged(write, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
                 let expires = self.commits.deadline(timeout_ticks);
@@ -151,7 +151,18 @@ impl DigestEntries {
             EntriesEvent::Lineage(reply) => {
                 drop(reply.send(Arc::clone(self.commits.sessions().table().lineage())));
             }
-            EntriesEvent::Looked(note) => self.controllers.fence.note_look(note.map(|it| *it)),
+            EntriesEvent::FenceStatus(reply) => {
+                let (controllers, view) = self.view();
+                drop(reply.send(Box::new(controllers.fence_status(&view))));
+            }
+            EntriesEvent::Looked { began_ms, note } => {
+                let lineage = self.commits.sessions().table().lineage();
+                self.controllers.fence.note_look(began_ms, note.map(|it| *it), lineage);
+            }
+            EntriesEvent::OverruleGap(reply) => {
+                let lineage = self.commits.sessions().table().lineage();
+                _ = reply.send(self.controllers.fence.overrule_gap(lineage));
+            }
             EntriesEvent::ReleaseEffect(id, reply) => {
                 let (controllers, view) = self.view();
                 drop(

@@ -13,7 +13,7 @@ use protocol::machine::timers::Listing;
 use protocol::machine::versions::Version;
 use protocol::tables::brakes::Brakes;
 use protocol::tables::lineage::Change;
-use protocol::tables::lineage::{Lineage, Succession};
+use protocol::tables::lineage::{FenceStatus, Lineage, Succession};
 use tokio::sync::{oneshot, watch};
 
 use super::super::{QueryOutcome, Reply, SubmitOutcome};
@@ -258,8 +258,17 @@ pub enum EntriesEvent {
     Brakes(Reply<(Brakes, Option<Version>)>),
     /// Gets the fence, and the commits of the versions.
     Lineage(Reply<Arc<Lineage>>),
+    /// Gets that, and what the archiver must know beside it.
+    FenceStatus(Reply<Box<FenceStatus>>),
     /// An archiver has looked for the note of a successor.
-    Looked(Option<Box<Succession>>),
+    Looked {
+        /// The steady clock of this node before the look.
+        began_ms: Option<u64>,
+        /// What it has found.
+        note: Option<Box<Succession>>,
+    },
+    /// An admin lets effects go on without a look. Gets whether they have waited for one.
+    OverruleGap(Reply<bool>),
     /// Lets the leader perform the effect with this id, although effects are held.
     ReleaseEffect(String, EffectsReply),
     /// The sessions drop the results that they keep for the entries up to this one.

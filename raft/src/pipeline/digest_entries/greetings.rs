@@ -54,6 +54,9 @@ pub struct Greeting {
     /// Whether the sender would run no command, because its tables have run without the edition. A node of 0.1.22 runs them.
     #[serde(deserialize_with = "or_default")]
     pub is_not_admitted: bool,
+    /// How long ago the cluster was last known to have [no gap](control::Fence).
+    #[serde(deserialize_with = "or_default")]
+    pub sure_ago_ms: Option<u64>,
 }
 
 /// A greeting from a peer.
@@ -116,6 +119,7 @@ impl DigestEntries {
             etcd_url: own.and_then(|own| own.etcd_url.clone()),
             lack_of_room: own.and_then(|own| own.lack_of_room.clone()),
             is_not_admitted: view.copy.not_admitted.is_some(),
+            sure_ago_ms: controllers.fence.sure_ago_ms(),
             findings: Some(view.copy.findings),
         };
         Greeted { greeting, steady_ms: self.clock.steady_ms(), is_trusted }
@@ -179,6 +183,9 @@ impl DigestEntries {
         }
         if let Turn::Answer(asked_ms) = turn {
             self.clock.read_peer(peer, greeting.clock_ms, asked_ms);
+            if let Some(ago_ms) = greeting.sure_ago_ms {
+                self.controllers.fence.note_sure(asked_ms, ago_ms);
+            }
             if let Some(mark) = greeting.mark {
                 self.freshness.note_of_peer(mark, asked_ms, self.commits.applied());
             }

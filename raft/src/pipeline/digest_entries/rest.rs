@@ -23,6 +23,7 @@ impl DigestEntries {
     /// Returns after how many ticks the stage has something to do that must not be late.
     pub(crate) fn due_in_ticks(&self) -> u32 {
         let is_busy = self.handover.is_draining
+            || !self.held.is_empty()
             || !self.transfers.is_empty()
             || self.commits.applied() < self.raft().last().index;
         let work_in_ms = self.controllers.timers.due_in_ms(self.clock.next_stamp_ms());

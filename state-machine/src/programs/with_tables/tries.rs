@@ -171,6 +171,10 @@ impl Tries {
             Err(error) => return failed_attempt(error.to_string()),
         };
         effect.id = options.id.take().unwrap_or(effect.id);
+        let known_end = match tables.known_end(&effect) {
+            Ok(known_end) => known_end,
+            Err(error) => return failed_attempt(error.to_string()),
+        };
         let (count, stop) = (
             self.counts.entry(at).or_default(),
             shared.as_ref().map(|it| Arc::new(it.stop_of(at))),
@@ -195,7 +199,9 @@ impl Tries {
             name: effect.name.clone(),
             began: Instant::now(),
         };
-        if ending.options.is_withdrawn {
+        if let Some(end) = known_end {
+            ending.tell(end);
+        } else if ending.options.is_withdrawn {
             ending.tell(Attempt::GivenUp(WITHDRAWN.to_owned()));
         } else if let Some(error) = ending.unusable.get().cloned() {
             ending.tell(Attempt::Failed(error));

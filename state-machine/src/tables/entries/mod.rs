@@ -46,7 +46,7 @@ use super::work::numbers::Remembered;
 use super::work::origins::Paused;
 use super::work::{self, EffectOptions, given_up, workflows};
 use crate::machine::mishaps::Mishaps;
-use crate::machine::{Agenda, Callers, Effect, LogId, MachineError, Position};
+use crate::machine::{Agenda, Attempt, Callers, Effect, LogId, MachineError, Position};
 
 /// The state of a program with tables. Only this writes to its file.
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
@@ -276,6 +276,12 @@ impl Tables {
 
         self.committed(|sql| work::options_of_effect(sql, at, number, now_ms))
             .map_err(failure("reading an effect"))
+    }
+
+    /// Returns how an effect ends that the cluster before a restore has done already.
+    pub(crate) fn known_end(&self, effect: &Effect) -> Result<Option<Attempt>, MachineError> {
+        self.committed(|sql| work::later_effects::known_end(sql, effect))
+            .map_err(failure("reading the effects of the old cluster"))
     }
 
     /// After an error, their next attempt finds out that they are withdrawn.

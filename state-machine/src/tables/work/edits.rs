@@ -97,7 +97,11 @@ pub(crate) fn execute(sql: &Sql, edit: &Edit, repeats: bool) -> Result<String, F
     let outcome = sql.guarded(Mode::Command, |_| Ok(())).and_then(|()| match edit {
         Edit::Import { id, number, step } => import::take_step(sql, (*id, *number, step), repeats),
         Edit::Purge { rest } => purge(sql, *rest).of_node(),
-        Edit::Sql { .. }
+        Edit::LaterEffects { source, restored_ms, effects } if repeats => {
+            super::later_effects::store(sql, source, *restored_ms, effects).of_node()
+        }
+        Edit::LaterEffects { .. }
+        | Edit::Sql { .. }
         | Edit::Workflow { .. }
         | Edit::Timer { .. }
         | Edit::Many { .. }
@@ -127,6 +131,7 @@ fn purge(sql: &Sql, rest: Option<(i64, i64)>) -> rusqlite::Result<String> {
         migrations::forget_texts(sql)?;
         import::forget(sql)?;
         super::given_up::forget_texts(sql)?;
+        super::later_effects::forget_texts(sql)?;
     }
     Ok(json!(keys::forget_answers(sql, rest)?).to_string())
 }

@@ -6,12 +6,17 @@
 use rusqlite::{OptionalExtension, Result, params};
 use serde_json::value::RawValue;
 
-use super::{causes, leaps};
+use super::{causes, later_effects, leaps};
 use crate::tables::sql::{Failure, INVALID_VALUE, Sql};
 
 const MAX_KEY_BYTES: usize = 1000;
 /// Receivers remember an id for a day or a few.
 const LIFE_DAYS: i64 = 30;
+pub(super) const LIFE_MS: i64 = LIFE_DAYS * 24 * 60 * 60 * 1000;
+
+pub(super) fn hash_of_args(args: &str) -> String {
+    causes::hash(&[&causes::as_asked(args)])
+}
 
 pub(super) fn id_of(sql: &Sql, name: &str, key: &str) -> Result<String> {
     causes::first(sql, &format!("key {name} {key}"))
@@ -35,20 +40,22 @@ pub(super) fn claim(
             "the key of the effect {name} must have 1 to {MAX_KEY_BYTES} bytes"
         )));
     }
-    let hash = causes::hash(&[&causes::as_asked(args.get())]);
+    let hash = hash_of_args(args.get());
     let now_ms = leaps::counted_ms(sql, time_ms).map_err(Failure::Machine)?;
     let id = id_of(sql, name, key).map_err(Failure::Machine)?;
     let store = || {
         let other =
             "SELECT 1 FROM outrigger_effect_keys WHERE id = ? AND args_hash <> ? AND end_ms > ?";
-        if sql.own(other)?.query_one(params![id, hash, now_ms], |_| Ok(())).optional()?.is_some() {
+        if sql.own(other)?.exists(params![id, hash, now_ms])?
+            || later_effects::has_other_args(sql, &id, &hash, time_ms)?
+        {
             return Ok(false);
         }
         // Each key removes more than one that has ended, so the table does not grow for ever.
         let ended = "DELETE FROM outrigger_effect_keys WHERE id IN \
                      (SELECT id FROM outrigger_effect_keys WHERE end_ms <= ? ORDER BY end_ms, id LIMIT 4)";
         sql.change(ended, params![now_ms])?;
-        let end_ms = now_ms + LIFE_DAYS * 24 * 60 * 60 * 1000;
+        let end_ms = now_ms + LIFE_MS;
         let insert = "INSERT INTO outrigger_effect_keys VALUES (?1, ?2, ?3, ?4) ON CONFLICT (id) DO UPDATE \
                       SET args_hash = ?2, end_ms = ?3, first_ms = CASE WHEN end_ms > ?5 THEN first_ms ELSE ?4 END";
         sql.change(insert, params![id, hash, end_ms, time_ms.cast_signed(), now_ms])?;
@@ -72,5 +79,6 @@ pub(crate) fn first_use_ms(sql: &Sql, id: &str) -> Result<Option<u64>> {
 
 /// Lets the key behind this id have other arguments. Returns whether it was taken.
 pub(crate) fn free(sql: &Sql, id: &str) -> Result<bool> {
-    Ok(sql.change("DELETE FROM outrigger_effect_keys WHERE id = ?", params![id])? > 0)
+    let was_taken = sql.change("DELETE FROM outrigger_effect_keys WHERE id = ?", params![id])? > 0;
+    Ok(later_effects::free_key(sql, id)? || was_taken)
 }

@@ -8,6 +8,7 @@
 //! | `workflows` | their journals as rows, and their wake-ups |
 //! | `keys`, `same_json` | idempotency keys |
 //! | `causes`, `effect_keys` | the ids of effects, which are the same after a restore |
+//! | `later_effects` | what the old cluster has done after the moment of a restore |
 //! | `pauses` | work whose function an operator has paused |
 //! | `leaps` | what becomes of waiting work when the cluster's time is set back, or leaps ahead |
 //! | `origins` | the version that has begun some work |
@@ -20,6 +21,7 @@ pub(super) mod edits;
 pub(super) mod effect_keys;
 pub(super) mod given_up;
 pub(super) mod keys;
+pub(super) mod later_effects;
 pub(super) mod leaps;
 mod mistakes;
 pub(super) mod numbers;

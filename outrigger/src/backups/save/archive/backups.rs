@@ -72,7 +72,7 @@ impl Archiver {
         let backup_ms = self.target.files().newest_backup().map_or(0, |backup| backup.time_ms);
         let progress = self.progress();
         let keep_for = if self.target.is_bucket() {
-            progress.agreed_keep_for.filter(|_| progress.is_replaced == Some(false))?
+            progress.agreed_keep_for.filter(|_| self.findings().is_replaced == Some(false))?
         } else {
             self.save.keep_for
         };

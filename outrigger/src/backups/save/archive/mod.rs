@@ -2,7 +2,7 @@
 //!
 //! Four threads share it, so that neither a large backup nor a silent node delays the entries: one
 //! follows the leader's log, one makes and tries backups, one lists the files, and one tells the nodes what can be restored.
-//! A fifth one [watches](watch) a bucket.
+//! Two more [watch](watch) a bucket.
 
 mod backup_loop;
 mod backups;
@@ -34,6 +34,7 @@ pub(super) use self::of_node::run_while_leading;
 use self::target::Target;
 use super::Save;
 use crate::backups::places;
+use crate::backups::succession::lookout::Findings;
 use crate::os::error::usage;
 use crate::os::output::{eprint_line, print};
 use crate::os::waiting::pause;
@@ -62,6 +63,8 @@ struct Archiver {
     target: Target,
     cluster: u128,
     progress: Mutex<Progress>,
+    /// Of the look for the note of a successor.
+    findings: Arc<Mutex<Findings>>,
 }
 
 #[derive(Default)]
@@ -87,8 +90,6 @@ struct Progress {
     rivals: Vec<String>,
     /// Why the last look of the watch has failed.
     unwatched: Option<String>,
-    /// Whether a restore has ended this cluster. `None` while that is not known.
-    is_replaced: Option<bool>,
     /// How long the archivers of a bucket keep its files. `None` while that is not known, or not the affair of this one.
     agreed_keep_for: Option<Duration>,
     /// Somebody has deleted the newest backup, and no other one has followed yet.
@@ -142,6 +143,7 @@ fn keep(save: &Arc<Save>) -> Result<!> {
         (save.source.find()?, (!save.is_for_bucket()).then(|| Target::open(save, 0)).transpose()?);
     places::IS_QUIET.get_or_init(|| true);
     let ((node, mut collected), mut since) = (entries::connect(save, 0)?, Instant::now());
+    let findings = watch::start_lookout(save, collected.origin.cluster)?;
     // A node starts this process before its program has said whether it has tables.
     while save.of_node && collected.origin.machine.is_empty() {
         pause(NOTE_INTERVAL / 100);
@@ -180,7 +182,8 @@ fn keep(save: &Arc<Save>) -> Result<!> {
     let needs_backup = target.is_pipe() || target.files().has_recent_decisions();
     let progress = Progress { origin, needs_backup, ..Progress::default() };
     let (cluster, progress) = (progress.origin.cluster, Mutex::new(progress));
-    let archiver = Arc::new(Archiver { save: Arc::clone(save), target, cluster, progress });
+    let archiver =
+        Arc::new(Archiver { save: Arc::clone(save), target, cluster, progress, findings });
     let (ended, end) = mpsc::sync_channel(1);
     let mut works: Vec<Work> = vec![
         Box::new(|it| it.follow(collected)),
@@ -282,6 +285,7 @@ impl Archiver {
         let complete = self.progress().complete;
         let mut note = self.target.files().note(complete);
 
+        let findings = self.findings();
         let progress = self.progress();
         let lost =
             progress.has_lost_backup.then(|| "somebody has deleted its newest backup".to_owned());
@@ -289,12 +293,13 @@ impl Archiver {
             &progress.problem,
             &progress.unlisted,
             &lost,
+            &findings.problem,
             &progress.unwatched,
             &progress.undeleted,
         ];
         note.problem = problems.into_iter().flatten().next().cloned();
         note.others.clone_from(&progress.others);
-        if progress.is_replaced != Some(true) {
+        if findings.is_replaced != Some(true) {
             note.rivals.clone_from(&progress.rivals);
         }
         note

@@ -8,7 +8,7 @@ use protocol::wall_clock_ms;
 use raft::archive::Catalogue;
 
 use crate::backups::places;
-use crate::backups::succession::STOPPED;
+use crate::backups::succession::prefix::STOPPED;
 
 /// An idle cluster writes one backup a day.
 const SILENT_MS: u64 = 25 * 3_600_000;

@@ -1,54 +1,78 @@
-//! Looks once a minute at what others can do to a bucket: leave the note of a successor, or delete the newest backup.
+//! Looks at what others can do to a bucket: leave the note of a successor, or delete the newest backup.
 
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::Builder;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, anyhow};
 use bucket::Bucket;
 use protocol::client::operator::Request;
-use protocol::tables::lineage::Lineage;
+use raft::archive::Link;
 
 use super::retention::{self, CLAIM};
 use super::{Archiver, NEIGHBOUR_INTERVAL, NOTE_INTERVAL};
-use crate::backups::succession::{self, NOTE, STOPPED};
+use crate::backups::places;
+use crate::backups::save::Save;
+use crate::backups::succession::lookout::{Findings, Lookout};
 use crate::os::output::eprint_line;
 use crate::os::waiting::pause;
 
 const INTERVAL: Duration = Duration::from_mins(1);
-/// Effects wait about as long as these take. A bucket that stays down is then asked at the usual interval.
+/// A bucket that stays down is then asked at the usual interval.
 const QUICK_TRIES: u32 = 6;
-/// The leader writes the entry of the fence within this time.
-const FENCE_TIME: Duration = Duration::from_secs(1);
+/// After a gap, writes wait for the look, so the archiver of a node asks often whether one is needed.
+const TURN: Duration = Duration::from_millis(250);
 
-/// Tells the other clusters below the prefix whether this one has stopped. `shown` is what they were told last.
-fn show_fence(folder: &Bucket, lineage: &Lineage, shown: &mut Option<bool>) -> Result<()> {
-    let is_fenced = lineage.fence.is_some();
-    let told = if *shown == Some(is_fenced) {
-        Ok(())
-    } else if is_fenced {
-        folder.put(STOPPED, std::io::empty(), 0)
-    } else if lineage.overruled.is_empty() {
-        Ok(())
-    } else {
-        folder.delete([STOPPED.to_owned()])
+/// Starts the [`Lookout`], if the archive is in a bucket. It runs before the archiver has asked the bucket for anything else.
+pub(super) fn start_lookout(save: &Arc<Save>, cluster: u128) -> Result<Arc<Mutex<Findings>>> {
+    let findings = Arc::<Mutex<Findings>>::default();
+    let Some(place) = save.file.as_deref().filter(|_| save.is_for_bucket()) else {
+        return Ok(findings);
     };
-    told.map_err(|error| anyhow!("cannot change {}/{STOPPED}: {error}", folder.address()))?;
-    *shown = Some(is_fenced);
-    Ok(())
+    let (prefix, save, shared) =
+        (places::open_bucket(place)?, Arc::clone(save), Arc::clone(&findings));
+
+    let mut lookout = Lookout::new(format!("{cluster:032x}"), save.of_node);
+    let mut link = None;
+    Builder::new().spawn(move || {
+        loop {
+            // The time in an answer means something only to the process that has given it, so a turn keeps its connection.
+            link = link.take().filter(|_| save.of_node).or_else(|| connect(&save));
+            lookout.turn(&prefix, &mut |request: &Request| {
+                let answer = link.as_ref()?.call(request).ok();
+                link.take_if(|_| answer.is_none());
+                answer
+            });
+            shared.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&lookout.findings);
+            pause(if save.of_node { TURN } else { NOTE_INTERVAL });
+        }
+    })?;
+    Ok(findings)
+}
+
+/// The archiver of a node runs only while that node leads.
+fn connect(save: &Save) -> Option<Link> {
+    let source = save.source.find().ok()?;
+    let leader = match source.local_node().filter(|_| save.of_node) {
+        Some(node) => node.endpoint(),
+        None => source.by_progress().ok()?.into_iter().next()?,
+    };
+    Link::connect(&leader, source.credentials()).ok()
 }
 
 impl Archiver {
+    pub(super) fn findings(&self) -> Findings {
+        self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     pub(super) fn keep_watching(&self, folder: &Bucket) -> ! {
         let mut failures = 0;
         let mut agreed_at = None;
-        let mut shown_fence = None;
         loop {
-            let successor = self
-                .look_for_successor(folder)
-                .and_then(|lineage| show_fence(folder, &lineage, &mut shown_fence));
-            let files = self
+            let watched = self
                 .look_for_backup(folder)
                 .and_then(|is_lost| self.agree_on_keeping(folder, &mut agreed_at, is_lost));
-            let problem = successor.and(files).err().map(|error| error.to_string());
+            let problem = watched.err().map(|error| error.to_string());
 
             failures = if problem.is_some() { failures + 1 } else { 0 };
             if let Some(problem) = problem.as_ref().filter(|_| failures == 1) {
@@ -57,41 +81,6 @@ impl Archiver {
             self.progress().unwatched = problem;
             pause(if (1..=QUICK_TRIES).contains(&failures) { NOTE_INTERVAL } else { INTERVAL });
         }
-    }
-
-    fn look_for_successor(&self, folder: &Bucket) -> Result<Lineage> {
-        let found = succession::read_note(folder, &format!("{:032x}", self.cluster));
-        let note = found.inspect_err(|_| self.progress().is_replaced = None)?;
-        // Another archiver may write to another bucket, where it proves nothing that there is no note.
-        let request = if note.is_some() || self.save.of_node {
-            Request::NoteSuccessor { note: note.clone() }
-        } else {
-            Request::Lineage
-        };
-        let tell = || self.save.source.find()?.lineage_after(&request);
-        if note.is_some() {
-            self.progress().is_replaced = Some(true);
-        }
-
-        let mut lineage = tell()?;
-        if let Some(note) = &note {
-            if lineage.is_overruled(note) {
-                // So the other clusters, and the next restore, see that this one runs.
-                folder
-                    .delete([NOTE.to_owned()])
-                    .map_err(|error| anyhow!("cannot delete the overruled note: {error}"))?;
-            } else if lineage.fence.is_none() {
-                pause(FENCE_TIME);
-                lineage = tell()?;
-                ensure!(
-                    lineage.fence.is_some() || lineage.is_overruled(note),
-                    "a restore has replaced this cluster. Its leader performs no effects, but has not begun to refuse writes"
-                );
-                eprint_line(&format!("warning: {}", note.reason()));
-            }
-        }
-        self.progress().is_replaced = Some(lineage.fence.is_some());
-        Ok(lineage)
     }
 
     fn agree_on_keeping(
