@@ -117,7 +117,9 @@ class History:
         self.owed.update(so_far)
 
     def await_fence(self, node: int) -> None:
-        self.site.shows(lambda: "WRITES FAIL: replaced: " in self.site.ask("status", node=node))
+        self.site.shows(
+            lambda: "WRITES FAIL: replaced: " in self.site.ask("status", "--check", node=node)
+        )
 
     def restore(self, node: int, source: str, *flags: str) -> subprocess.Popen[str]:
         words = self.site.command(
@@ -216,7 +218,7 @@ class History:
             self.asked.add(0)
             if has_outage:
                 self.counts["returns during an outage"] += 1
-                self.site.shows(lambda: "--overrule gap" in self.site.ask("status"))
+                self.site.shows(lambda: "--overrule gap" in self.site.ask("status", "--check"))
                 self.site.shows(lambda: len(self.acknowledged[0]) > before)
         self.await_fence(0)
         self.counts["writes during an outage" if has_outage else "writes before a slow look"] += (
