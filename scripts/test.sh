@@ -236,8 +236,11 @@ page() {
   lacks chromium page || scenario page --late-ms 5000
 }
 
+# They wait for minutes, for the clocks of the archive and the fence, and so run beside the others.
+bucket_tests=(python/tests/test_{bucket,drawn_restores,one_history}.py)
+
 python_package() {
-  BIN=$bin scripts/checks/python.sh test ${NEWEST_PYTHON:+"$NEWEST_PYTHON"}
+  PYTEST_ADDOPTS="${PYTEST_ADDOPTS:-} ${bucket_tests[*]/#/--ignore=}" BIN=$bin scripts/checks/python.sh test ${NEWEST_PYTHON:+"$NEWEST_PYTHON"}
 }
 
 # One example, and each module is imported. The long stage `oldest-python` runs all tests.
@@ -305,6 +308,10 @@ python_and_manual() {
   stage python-package python_package
 }
 
+buckets() {
+  stage python-buckets env BIN="$bin" scripts/checks/python.sh some "${bucket_tests[@]}"
+}
+
 computations() {
   renice -n 19 -p "$BASHPID" >/dev/null
   stage dependencies dependencies
@@ -332,6 +339,7 @@ every_test() {
   wait_for preparations
   meanwhile python_and_manual
   stage tests tests
+  meanwhile buckets
   # The tests of the Python package take longest, so these do not wait for them.
   stage chart-templates chart_templates
   stage typescript env BIN="$bin" scripts/checks/typescript.sh
@@ -342,6 +350,7 @@ short_scenarios() {
   # The tests of the Python package end last, and use only one core.
   stage previous-build built_release "$previous_release"
   meanwhile computations
+  wait_for buckets
   wait_for python_and_manual
 
   # It fails if too little happens, so only work without priority runs beside it.
@@ -394,7 +403,7 @@ if ((${#long[@]} > 0)); then
   long_stages
 else
   every_test
-  if [[ -n $all ]]; then short_scenarios; else wait_for python_and_manual; fi
+  if [[ -n $all ]]; then short_scenarios; else wait_for buckets && wait_for python_and_manual; fi
 fi
 
 printf '\n'

@@ -122,8 +122,10 @@ def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Se
 
     note = site.ask("status", "--check").split("--overrule ")[1].split()[0]
     assert "another note" in site.ask("resume", "--overrule", "typo")
-    site.run("--data=node0", "resume", "--overrule", note)
+    assert "Effects are paused" in site.run("--data=node0", "resume", "--overrule", note)
     site.run("--data=node0", "call", "pay")
+    assert not (site.folder / "paid").exists()
+    site.run("--data=node0", "resume", "--effects")
     site.shows(lambda: (site.folder / "paid").exists())
     site.shows(lambda: not files_of(site, s3, f"{old}/s"))
 
@@ -172,6 +174,9 @@ def test_restore_that_names_nothing_or_fails_its_checks_stops_nobody(
     # The flag also works afterwards.
     s3.delete(f"{site.url.removeprefix('s3://')}/{old}/successor")
     site.kill(1)
+    site.start(1, "--replaces", "0" * 32)
+    site.shows(lambda: "only these clusters" in site.log(1))
+    site.kill(1)
     site.start(1, "--replaces", old)
     site.shows(lambda: "WRITES FAIL: replaced: " in site.ask("status", "--check"))
 
@@ -186,13 +191,31 @@ def test_cluster_that_takes_writes_is_replaced_only_on_request_and_loses_none(
         site.await_writes()
         assert "still grows" in site.run(*unpack, code=2)
         assert not files_of(site, s3, "successor")
-        assert "is read again" in site.run(*unpack, "--until=0s")
+
+        # It obeys its note, but cannot upload its last writes.
+        s3.fault = lambda method, path: (
+            "AccessDenied" if method == "PUT" and ".entries" in path else None
+        )
+        site.await_writes()
+        assert "lacks its last writes" in site.run(*unpack, "--until=0s", code=1)
+
+    s3.fault = lambda *_: None
+    assert "its archive has all" in site.run(*unpack, "--until=0s")
+    shutil.copytree(site.folder / "unpacked", site.folder / "copy")
 
     # As the chart does.
     new = site.start_archived(1, "--load", "unpacked")
     assert len(site.rows("--data=node1")) >= len(site.acknowledged)
     assert f"Use the cluster {new}" in site.ask("status", "--check")
+    assert "effects are held" in site.run("--data=node1", "status", "--check", code=1)
     site.run("--data=node1", "effects", "resume")
+
+    site.run(*site.command(2, "--load", "copy", verb="new-cluster"))
+    assert "has begun with the same data" in site.run(*site.command(2), code=2)
+    older = ("--load", f"{site.url}/{old}", "--replaces", new, "--until=0s")
+    assert f"Restore {site.url}/{new}" in site.run(
+        *site.command(3, *older, verb="new-cluster"), code=2
+    )
 
 
 def test_provider_without_conditional_writes_is_found_out(site: Site, s3: Server) -> None:

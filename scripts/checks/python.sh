@@ -67,11 +67,14 @@ run_tests() { # DIRECTORY PYTEST_ARGUMENTS…
   [[ -x $bin/outrigger ]] || fail "$bin has no outrigger: build it, or set BIN"
   "$1/bin/python3" --version
   # Programs get the package as pip installs it. From the sources, each of their starts would compile it.
-  local packages=$1/copy/site-packages
-  rm -rf "$packages" && mkdir -p "$packages" && cp -r python/outrigger "$packages"
+  # Each run has its own copy, because two runs may share the environment.
+  scratch=$(mktemp -d)
+  trap 'rm -rf "$scratch"' EXIT
+  local packages=$scratch/site-packages
+  mkdir "$packages" && cp -r python/outrigger "$packages"
   "$1/bin/python3" -m compileall -qf "$packages"
-  PATH=$bin:$1/bin:$PATH PYTHONPATH=$packages "$1/bin/python3" -m pytest -q -rfEs -p no:cacheprovider "${@:2}" | tee "$1/report"
-  sed -En 's/^SKIPPED \[[0-9]+\] //p' "$1/report" >>"${SKIPPED_TESTS:-/dev/null}"
+  PATH=$bin:$1/bin:$PATH PYTHONPATH=$packages "$1/bin/python3" -m pytest -q -rfEs -p no:cacheprovider "${@:2}" | tee "$scratch/report"
+  sed -En 's/^SKIPPED \[[0-9]+\] //p' "$scratch/report" >>"${SKIPPED_TESTS:-/dev/null}"
 }
 
 environment_for() { # PYTHON [GROUP…]

@@ -136,6 +136,18 @@ def old_hosts(shop: Shop, old: list[Host], new: list[Host], callers: list[str]) 
         code=1,
         says="only these clusters",
     )
+    interrupted = shop.start("deploy", *restore)
+    until(
+        "the restore has drawn its id",
+        lambda: new[0].shell("cat /var/lib/private/outrigger/successor 2>/dev/null || true"),
+        limit_s=300,
+        pause_s=1,
+    )
+    # Its note follows at once, and then it waits for more than a minute.
+    new[0].shell("sleep 5; pkill -KILL -f 'outrigger new-cluste[r]'")
+    shop.finish(interrupted, "a restore that is killed")
+    if interrupted.returncode == 0:
+        fail("an interrupted restore has succeeded")
     shop.deploy("the restore", *restore, says=f"end the cluster {status['cluster']}")
 
     callers.clear()

@@ -240,7 +240,9 @@ def restore(run: Run, network: Network) -> None:
         shop.change_code()
         shop.deploy("new code")
         shop.list_hosts(new)
-        shop.deploy("a restore beside the old cluster", *replacing(shop), code=1, says="still grows")
+        shop.deploy(
+            "a restore beside the old cluster", *replacing(shop), code=1, says="still grows"
+        )
         shop.list_hosts(old)
     last = json.loads(shop.command("status", "--output", "json", "--remote"))["commit_index"]
 

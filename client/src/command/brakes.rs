@@ -17,7 +17,7 @@ use super::error::CliError;
 use super::output::Report;
 use super::own_tables::leader;
 use super::selection::{self, Meant, Selection};
-use super::{effects, nodes, own_tables};
+use super::{effects, later_effects, nodes, own_tables};
 use crate::{Client, Endpoint, NodeStatus};
 
 /// Longest wait for the attempts that have begun before a pause, and for the followers after a rollback.
@@ -25,6 +25,8 @@ const SHORT_WAIT: Duration = Duration::from_secs(2);
 /// A majority must start the version, and commands that hang can hold up the switch.
 const ROLLBACK_LIMIT: Duration = Duration::from_mins(2);
 const INTERVAL: Duration = Duration::from_millis(20);
+const PAUSED_AFTER_OVERRULE: &str = "\nEffects are paused, because the successor may have performed them. See `outrigger effects`, \
+                                     drop those that must not happen twice, and then run: outrigger resume --effects";
 
 /// What `pause` stops.
 #[derive(Args, Debug)]
@@ -153,6 +155,15 @@ impl Stop {
             .await;
         };
 
+        // The successor has begun with the same waiting effects and timers, and may have performed them.
+        let fence = later_effects::lineage(client).await?.fence;
+        let pauses = fence.is_some_and(|fence| fence.id == note.trim())
+            && own_tables::functions(client).await.is_some();
+        if pauses {
+            let pause = Request::Pause { function: None, user: this_user() };
+            own_tables::write::<bool>(client, &pause, client.options().timeout).await?;
+        }
+
         let request = Request::Overrule { note: note.trim().to_owned(), user: this_user() };
         let was_fenced: bool =
             own_tables::write(client, &request, client.options().timeout).await?;
@@ -160,10 +171,11 @@ impl Stop {
             (true, true) => {
                 "Success! This cluster performs effects again. It still stops if it finds the note of a restore"
             }
-            (true, false) => {
-                "Success! This cluster takes writes and performs effects again. It lacks all that its successor has done. \
-                              That cluster stops once both have reached the bucket, which takes up to a minute. If it still runs, stop it now"
-            }
+            (true, false) => &format!(
+                "Success! This cluster takes writes again. It lacks all that its successor has done. If that still runs, stop it now: \
+                 it stops by itself only within a minute, and only if it archives below the same prefix{}",
+                if pauses { PAUSED_AFTER_OVERRULE } else { "" }
+            ),
             (false, true) => "Nothing was changed: no effect waits for a look at the bucket",
             (false, false) => "Nothing was changed: no note of a restore stops this cluster",
         };

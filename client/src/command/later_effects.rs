@@ -75,7 +75,7 @@ async fn read_file(client: &Client) -> Result<Vec<LaterEffect>, CliError> {
 
 pub(super) fn sentence(all: &[LaterEffect]) -> String {
     match all {
-        [] => "No effect after the moment of a restore is known. An archive does not show what has followed its end, and a single backup shows nothing".to_owned(),
+        [] => "The list of the old cluster's later effects is empty. Only a restore with --until has one, so ask your receivers about the time after the restored state".to_owned(),
         _ => format!("The old cluster's effects after the moment of the restore: {}", summary(all)),
     }
 }

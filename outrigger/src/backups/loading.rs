@@ -9,6 +9,7 @@ use protocol::machine::PROGRAM_TYPE;
 use raft::archive::Archive;
 
 use super::succession::folders::Folders;
+use super::succession::takeover::Until;
 use super::{later_effects, places, scratch, succession};
 use crate::os::error::usage;
 use crate::os::output::eprint_line;
@@ -25,18 +26,13 @@ pub(crate) struct Load<'a> {
     programs: Option<&'a Programs>,
 }
 
-/// Whether `--until` names no moment, but whatever is the end of the archive when it is read.
-pub(crate) fn is_end(until: &str) -> bool {
-    humantime::parse_duration(until.trim()).is_ok_and(|ago| ago.is_zero())
-}
-
 impl<'a> Load<'a> {
     pub(crate) fn new(
         source: &'a Path,
         until: Option<&str>,
         programs: Option<&'a Programs>,
     ) -> Result<Self> {
-        let until = until.filter(|until| !is_end(until)).map(str::parse).transpose();
+        let until = until.filter(|_| Until::of(until) == Until::Moment).map(str::parse).transpose();
         let until = until.map_err(|error| usage(format!("--until: {error}")))?;
         Ok(Self { source, until, programs })
     }

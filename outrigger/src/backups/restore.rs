@@ -17,14 +17,14 @@ use super::loading::Load;
 use super::places::{self, open_archive};
 use super::succession;
 use super::succession::prefix::Prefix;
-use super::succession::takeover::{Request, Takeover};
+use super::succession::takeover::{Request, Takeover, Until};
 use crate::os::error::usage;
 use crate::os::files::replace_with;
 use crate::os::output::succeed_with;
 use crate::os::{git, sweeper};
 use crate::supervisor::{Programs, create_directory};
 
-/// In the directory of a node, from before the first note until the cluster has begun: the id that the notes name.
+/// In the directory of a node, or beside that of `unpack`, from before the first note until the cluster has begun: the id that the notes name.
 pub(crate) const SUCCESSOR_FILE: &str = "successor";
 /// In the directory of `unpack`: the same, for a restore that is complete.
 const ID_FILE: &str = "cluster-id";
@@ -39,6 +39,8 @@ pub(crate) struct Restore<'a> {
     pub(crate) replaces: &'a [String],
     /// The setting `archive` of the new cluster, if that is known.
     pub(crate) target: Option<Bucket>,
+    /// Keeps the id of the new cluster from one attempt to the next.
+    pub(crate) id_file: PathBuf,
     /// What will run on the data, if that is known.
     pub(crate) programs: Option<&'a Programs>,
 }
@@ -78,11 +80,6 @@ fn write_id(file: &Path, id: &str) -> Result<()> {
 impl Restore<'_> {
     /// What is fetched or unpacked is written below `directory`.
     pub(crate) fn fetch(&self, directory: &Path) -> Result<Fetched> {
-        if let Some(id) = read_id(&self.source.join(ID_FILE)) {
-            raft::process::check_source(self.source).map_err(usage)?;
-            return Ok(Fetched { path: self.source.to_owned(), successor: Some(id) });
-        }
-
         let mut copy = None;
         let fetched = self.take_over(directory, &mut copy);
         if let Some(copy) = copy.filter(|copy| fetched.is_err() && copy != self.source) {
@@ -105,14 +102,18 @@ impl Restore<'_> {
             Some(archive) => load.check(archive).map(|()| None)?,
             None => Some(keep(load.fetch(directory)?)?),
         };
+        if let Some((path, id)) = whole.clone().zip(read_id(&self.source.join(ID_FILE))) {
+            return Ok(Fetched { path, successor: Some(id) });
+        }
+
         let in_bucket = archive.as_ref().filter(|_| Address::is_meant(self.source));
         let source = in_bucket.map(|archive| succession::prefix_of(archive.place())).transpose()?;
         let request = Request {
             source: source.as_ref().and_then(|(prefix, id)| Some((prefix as _, id.as_deref()?))),
             target: self.target.as_ref().map(|prefix| prefix as &dyn Prefix),
             replaces: self.replaces,
-            has_moment: self.until.is_some(),
-            earlier_id: earlier_id(directory),
+            until: Until::of(self.until),
+            earlier_id: read_id(&self.id_file),
             new_id: draw_id(),
         };
         let takeover = Takeover::check(request).map_err(usage)?;
@@ -126,11 +127,13 @@ impl Restore<'_> {
             return Ok(Fetched { path: read()?, successor: None });
         };
 
-        keep_id(directory, &takeover.successor)?;
+        create_directory(directory)?;
+        write_id(&self.id_file, &takeover.successor)?;
         let path = takeover.run(&this_user(), read).map_err(|error| {
             anyhow!(
-                "{error}\nThis restore is not complete, but may have stopped the old cluster. Repeat it. \
-                 To let that cluster go on instead, follow its `outrigger status`"
+                "{error}\nThis restore is not complete, but may have stopped the old cluster. The same command finishes it, and a restore \
+                 in another place must also replace {}. To let the old cluster go on instead, follow its `outrigger status`",
+                takeover.successor
             )
         })?;
         Ok(Fetched { path, successor: Some(takeover.successor) })
@@ -165,7 +168,14 @@ pub(crate) fn unpack(Unpack { archive, directory, until, replaces }: &Unpack) ->
 
     let work = sweeper::private_directory_in(parent, "unpack").map_err(failed)?;
     let until = until.as_deref();
-    let restore = Restore { source: archive, until, replaces, target: None, programs: None };
+    let restore = Restore {
+        source: archive,
+        until,
+        replaces,
+        target: None,
+        id_file: directory.with_added_extension(SUCCESSOR_FILE),
+        programs: None,
+    };
     let Fetched { path: unpacked, successor } = restore.fetch(work.path())?;
     assert!(unpacked.starts_with(work.path()), "an archive is written below the directory");
     successor.map_or(Ok(()), |id| write_id(&unpacked.join(ID_FILE), &id))?;
@@ -173,6 +183,7 @@ pub(crate) fn unpack(Unpack { archive, directory, until, replaces }: &Unpack) ->
     fs::set_permissions(&unpacked, work.path().metadata()?.permissions()).map_err(failed)?;
     fs::rename(unpacked, &directory).map_err(failed)?;
     File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)?;
+    drop(fs::remove_file(&restore.id_file));
     git::keep_out(&directory);
     succeed_with(&format!("Unpacked it into {}.", directory.display()))
 }

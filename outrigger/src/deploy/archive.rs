@@ -9,7 +9,7 @@ use super::messages::{BucketAccess, Request};
 use super::setup::{self, Founding};
 use super::{Deployment, say};
 use crate::backups::succession::folders::{Folder, Folders};
-use crate::backups::succession::takeover;
+use crate::backups::succession::takeover::{self, Until};
 
 /// The bucket that the project names.
 struct Bucket {
@@ -83,8 +83,9 @@ impl Deployment<'_> {
                 let source = bucket.at(self.given.from.as_deref());
                 let archives = source.list(host)?;
                 let end = source.end_of(cluster, &archives)?;
-                match moment {
-                    Some(until) => source.check_moment(cluster, until, &archives)?,
+                let until = Until::of(moment.as_deref());
+                match moment.as_ref().filter(|_| until == Until::Moment) {
+                    Some(moment) => source.check_moment(cluster, moment, &archives)?,
                     None => source.check_is_newest(cluster, end, &archives)?,
                 }
                 say(&format!("The archive ends at about {end}"));
@@ -94,13 +95,12 @@ impl Deployment<'_> {
                     target: bucket.access,
                     cluster: cluster.clone(),
                     replaces: self.given.replaces.clone(),
-                    has_moment: moment.is_some(),
+                    until,
                 };
                 host.tell(&check).map_err(|error| {
                     let is_unnamed = self.given.replaces.is_empty() && self.given.from.is_none();
-                    let advice =
-                        "A test has another prefix in `archive`, and names this one with --from";
-                    if is_unnamed { anyhow!("{error}. {advice}") } else { error }
+                    let advice = "A test with another prefix names this one with --from";
+                    if is_unnamed { anyhow!("{error}\n{advice}") } else { error }
                 })
             }
         }

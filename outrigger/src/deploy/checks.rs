@@ -11,7 +11,7 @@ use super::messages::Request;
 use super::secrets::Keys;
 use super::setup::{self, Founding, variables_in};
 use super::{Deploy, Deployment, Project, earlier};
-use crate::backups::loading;
+use crate::backups::succession::takeover::Until;
 use crate::upgrade::commits::{self, Past};
 
 /// Room for libraries, the executable, and the first files of a node.
@@ -100,7 +100,7 @@ pub(super) fn founding(
 
 /// Returns a name of this moment that does not depend on the present time.
 fn fixed(until: &str) -> Result<String> {
-    if loading::is_end(until) {
+    if Until::of(Some(until)) == Until::Now {
         return Ok(until.to_owned());
     }
     match until.parse().map_err(|error| anyhow!("--until: {error}"))? {

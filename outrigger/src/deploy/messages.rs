@@ -10,6 +10,7 @@ use protocol::tables::lineage::Commit;
 use raft_client::{MemberStatus, NodeStatus};
 use serde::{Deserialize, Serialize};
 
+use crate::backups::succession::takeover::Until;
 use crate::supervisor::web::Condition;
 use crate::upgrade::deployed::Strictness;
 
@@ -45,7 +46,7 @@ pub(super) enum Request {
         target: BucketAccess,
         cluster: String,
         replaces: Vec<String>,
-        has_moment: bool,
+        until: Until,
     },
     /// Lets the running cluster `own` replace these clusters.
     Replace { access: BucketAccess, own: String, clusters: Vec<String>, user: String },

@@ -10,7 +10,7 @@ use super::Deployment;
 use super::hosts::{self, Host};
 use super::setup::{self, Setup, variables_in};
 use super::steps::is_changing_key;
-use crate::backups::loading;
+use crate::backups::succession::takeover::Until;
 
 fn moment_text(until: &str) -> String {
     match until.parse() {
@@ -44,7 +44,7 @@ impl Deployment<'_> {
                     let moment = founding
                         .moment
                         .as_ref()
-                        .filter(|until| !loading::is_end(until))
+                        .filter(|until| Until::of(Some(until)) == Until::Moment)
                         .map_or("its end".to_owned(), |until| moment_text(until));
                     steps.push(format!(
                         "restore the archive of the cluster {id} up to {moment} on {name}, with its effects held, and switch it to this release with its migrations"

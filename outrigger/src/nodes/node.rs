@@ -26,7 +26,7 @@ use serde::Serialize;
 
 use self::archive::ArchiveArgs;
 use self::config::Config;
-use crate::backups::restore::{Fetched, Restore};
+use crate::backups::restore::{Fetched, Restore, SUCCESSOR_FILE};
 use crate::backups::succession;
 use crate::os::error::usage;
 use crate::os::files::real_path;
@@ -122,7 +122,9 @@ impl Node {
         directory: &Path,
     ) -> Result<Fetched> {
         let (until, target) = (self.until.as_deref(), self.archive.prefix()?);
-        Restore { source, until, replaces: &self.replaces, target, programs }.fetch(directory)
+        let id_file = directory.join(SUCCESSOR_FILE);
+        Restore { source, until, replaces: &self.replaces, target, id_file, programs }
+            .fetch(directory)
     }
 
     /// Whoever has given a flag of a restore does not want an empty cluster.

@@ -74,7 +74,7 @@ fn slow_deleted_prefix_is_found_and_brought_back_and_a_restore_keeps_the_revocat
             ),
             (&format!("outrigger as-of archive {time} get a/1"), "old"),
             ("outrigger as-of archive 0s get a/1", "The archive has no later entry.\nnew"),
-            ("outrigger unpack archive end --until 0s", "warning: the archive ends "),
+            ("outrigger unpack archive end --until 1ms", "warning: the archive ends "),
             ("outrigger as-of archive 0s put a b", "cannot be changed"),
             ("outrigger as-of archive 1h get a", "It restores from "),
             ("outrigger as-of archive 99999 get a", "does not reach entry 99999"),

@@ -335,7 +335,12 @@ impl Timers {
         let (now_ms, is_held) = (view.now_ms(), view.sessions.holds_effects());
         let mut warnings: Vec<_> =
             self.failed_work.warnings().chain(self.effects.warnings(now_ms)).collect();
-        if is_held && agenda.effects > 0 {
+        // A successor is no copy for tests, so its hold must end, even if no effect waits yet.
+        if is_held && view.lineage().restoration.as_ref().is_some_and(|it| it.is_successor) {
+            let held = "effects are held after the restore. Follow the checklist in docs/operate/restore.md, \
+                        which ends that with: outrigger effects resume";
+            warnings.push(held.to_owned());
+        } else if is_held && agenda.effects > 0 {
             let held = "effects are held, because this cluster began with --load. If the old \
                         cluster is stopped, and this is no copy for tests: outrigger effects resume";
             warnings.push(held.to_owned());

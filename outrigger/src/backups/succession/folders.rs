@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail, ensure};
 use protocol::client::archive::Point;
 use protocol::client::log::Moment;
-use protocol::tables::lineage::Succession;
+use protocol::tables::lineage::{Succession, safe};
 use serde::{Deserialize, Serialize};
 
 use super::prefix::{Files, NOTE, Prefix, unless_forged};
@@ -70,6 +70,14 @@ impl Folders {
             unread.extend(folder.successor().map(str::to_owned));
             all.insert(id, folder);
         }
+
+        // A restore of release 0.1.22 has named no successor. If that has no archive either, the id of its note stands for it.
+        let notes: Option<Vec<_>> = all.values_mut().map(|folder| folder.note.as_mut()).collect();
+        let nameless = notes.into_iter().flatten().filter(|note| note.successor.is_none());
+        if let Some(note) = nameless.max_by_key(|note| note.time_ms) {
+            let id = note.successor.insert(format!("{:0>32}", note.id)).clone();
+            all.entry(id).or_default();
+        }
         Ok(Self(all))
     }
 
@@ -119,13 +127,14 @@ impl Folders {
         place: &str,
     ) -> Result<Vec<String>> {
         if let Some(note) = self.0.get(own).and_then(|folder| folder.note.as_ref()) {
-            bail!("the cluster {own} is itself {}", note.reason());
+            let heir = safe(note.successor.as_deref().unwrap_or("of a later restore"));
+            bail!("the cluster {own} is itself replaced: the cluster {heir} goes on in its place");
         }
         let has_no_note = |id: &&String| self.0[*id].note.is_none();
         let live: Vec<_> = self.0.keys().filter(has_no_note).cloned().collect();
         ensure!(
             self.0.is_empty() || !live.is_empty(),
-            "each cluster below {place} is replaced, but none names a successor that goes on. Make sure that no restored cluster runs, \
+            "each cluster below {place} is replaced by another one, as in the middle of an overrule. If that lasts, \
              delete the file {NOTE} in the folder of the cluster that has run last, and try again"
         );
 
@@ -141,8 +150,8 @@ impl Folders {
         let added = others.iter().filter(|id| !named.contains(id));
         let all: Vec<_> = named.iter().chain(added).map(String::as_str).collect();
         bail!(
-            "{fact}, and nothing stops that cluster, so both would take writes and perform effects. To stop it for good, write --replaces {}. \
-             For a test, leave that flag out, and archive below another prefix or nowhere",
+            "{fact}, and nothing stops that cluster, so both would take writes and perform effects. If this is a test, give the setting `archive` \
+             another prefix, or none. If it is not, stop that cluster for good, even if it still runs: --replaces {}",
             all.join(",")
         )
     }
@@ -214,12 +223,8 @@ mod tests {
         };
         for successor in [None, Some('b')] {
             let all = folders(&[('a', 1, 40, Some((50, successor))), ('b', 51, 60, None)]);
-            assert!(check(&all, 'c', "a").contains(&format!(
-                "--replaces {},{}.",
-                id('a'),
-                id('b')
-            )));
-            assert!(check(&all, 'c', "").contains(&format!("--replaces {}.", id('b'))));
+            assert!(check(&all, 'c', "a").contains(&format!("--replaces {},{}", id('a'), id('b'))));
+            assert!(check(&all, 'c', "").contains(&format!("--replaces {}", id('b'))));
             assert_eq!([check(&all, 'c', "ab"), check(&all, 'c', "b")], [id('b'), id('b')]);
             assert_eq!(check(&all, 'b', ""), "");
             assert!(check(&all, 'a', "b").contains("is itself replaced"));

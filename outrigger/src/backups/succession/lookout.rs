@@ -100,7 +100,7 @@ impl Lookout {
             let note = prefix.new_note(heir, &self.cluster, "an admin");
             prefix.claim(&Succession { is_reversal: true, ..note }, &folder.files)?;
             prefix
-                .say(&format!("This cluster goes on, so the cluster {heir} is replaced in turn."));
+                .say(&format!("This cluster goes on, so the cluster {heir} has got a note in turn. That stops it if it archives below this prefix."));
         }
         prefix
             .remove(&self.cluster, NOTE)

@@ -2,11 +2,14 @@
 //!
 //! So an old cluster that runs and reaches its bucket loses no acknowledged write, and acts no more when its successor begins.
 
-use anyhow::{Result, anyhow, bail, ensure};
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
 use protocol::tables::lineage::Succession;
 use raft::pipeline::digest_entries::GAP_MS;
+use serde::{Deserialize, Serialize};
 
-use super::folders::Folders;
+use super::folders::{Folder, Folders};
 use super::prefix::{LOOK_INTERVAL_MS, Prefix};
 
 /// An archive that has ended so recently may be that of a cluster that takes writes.
@@ -17,6 +20,36 @@ const GROWTH_MS: u64 = 5_000;
 const SLACK_MS: u64 = GAP_MS + 5_000;
 const POLL_MS: u64 = 500;
 
+/// What `--until` says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Until {
+    /// The flag is missing: the end of the archive, whose cluster the operator takes for dead.
+    End,
+    /// `0s`: the end, also of a cluster that takes writes.
+    Now,
+    /// The operator gives up all that follows.
+    Moment,
+}
+
+impl Until {
+    pub(crate) fn of(flag: Option<&str>) -> Self {
+        match flag.map(|text| humantime::parse_duration(text.trim())) {
+            None => Self::End,
+            Some(Ok(Duration::ZERO)) => Self::Now,
+            Some(_) => Self::Moment,
+        }
+    }
+}
+
+/// How far an old cluster has come.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Silent,
+    /// It has obeyed its note, but an effect still runs, or its archive lacks entries.
+    Stopping,
+    Stopped,
+}
+
 /// What a restore knows before it begins.
 pub(crate) struct Request<'a> {
     /// The prefix from which it reads an archive, and the cluster of that archive.
@@ -24,8 +57,7 @@ pub(crate) struct Request<'a> {
     /// The prefix below which the new cluster will archive, if that is known.
     pub(crate) target: Option<&'a dyn Prefix>,
     pub(crate) replaces: &'a [String],
-    /// Whether it has `--until`, and so may leave writes behind.
-    pub(crate) has_moment: bool,
+    pub(crate) until: Until,
     /// The id that an earlier attempt in the same directory has drawn.
     pub(crate) earlier_id: Option<String>,
     pub(crate) new_id: String,
@@ -36,7 +68,7 @@ pub(crate) struct Takeover<'a> {
     /// The id of the new cluster. Keep it on the disk before [`Self::run`], so that another attempt can finish this one.
     pub(crate) successor: String,
     places: Vec<Place<'a>>,
-    has_moment: bool,
+    until: Until,
 }
 
 /// One prefix. There are two only if the new cluster moves to another prefix that has an archive, too.
@@ -60,7 +92,7 @@ struct Fenced {
 impl<'a> Takeover<'a> {
     /// Changes nothing. Returns `None` for a restore that replaces no cluster, and need not.
     pub(crate) fn check(request: Request<'a>) -> Result<Option<Self>> {
-        let Request { replaces, has_moment, .. } = request;
+        let Request { replaces, until, .. } = request;
         let mut places = Place::all_of(&request)?;
 
         // A cluster with that id may have run here, before somebody has emptied its directory.
@@ -70,11 +102,11 @@ impl<'a> Takeover<'a> {
         };
         let successor = request.earlier_id.filter(is_unused).unwrap_or(request.new_id);
         for place in &mut places {
-            place.check(&successor, replaces, has_moment)?;
+            place.check(&successor, replaces, until)?;
         }
 
         places.retain(|place| !place.ended.is_empty());
-        Ok((!places.is_empty()).then_some(Self { successor, places, has_moment }))
+        Ok((!places.is_empty()).then_some(Self { successor, places, until }))
     }
 
     /// Stops the old clusters, and returns what `read` has made of the archive's final state. It may call `read` twice.
@@ -85,25 +117,54 @@ impl<'a> Takeover<'a> {
         // The old cluster is usually off, and then this is the end of its archive already.
         let early = read()?;
 
-        let mut has_grown = false;
+        let (mut has_grown, mut reports) = (false, Vec::new());
         for (place, fenced) in self.places.iter().zip(&fenced) {
-            place.wait_until_stopped(fenced)?;
+            let progress = place.wait_until_stopped(fenced)?;
             let now = Folders::below(place.prefix)?;
             for note in &fenced.notes {
                 place.prefix.confirm(note)?;
             }
             now.to_replace(&self.successor, &[], &place.prefix.place())?;
-            place.check_is_newest(&now, self.has_moment)?;
+            place.check_is_newest(&now, self.until)?;
+            for (cluster, progress) in place.ended.iter().zip(progress) {
+                reports.push(self.report(cluster, progress, &now)?);
+            }
             has_grown |= place.source.is_some_and(|id| place.has_grown(id, &now));
         }
 
-        if !has_grown {
-            return Ok(early);
-        }
-        self.places[0]
-            .prefix
-            .say("The old cluster has added to its archive, so that is read again.");
-        read()
+        let say = |line: &str| self.places[0].prefix.say(line);
+        let data = if has_grown {
+            say("The old cluster has added to its archive, so that is read again.");
+            read()?
+        } else {
+            early
+        };
+        say(&reports.join("\n"));
+        Ok(data)
+    }
+
+    /// Returns what has become of an old cluster. Fails if the restore would lose what that is about to upload.
+    fn report(&self, cluster: &str, progress: Progress, folders: &Folders) -> Result<String> {
+        let end = folders.0.get(cluster).and_then(Folder::end).unwrap_or_default().index;
+        Ok(match progress {
+            Progress::Stopped => {
+                format!(
+                    "The cluster {cluster} has stopped, and its archive has all that it has acknowledged."
+                )
+            }
+            Progress::Silent => format!(
+                "The cluster {cluster} has not confirmed its stop. If it starts again, it finds its note before it acts."
+            ),
+            Progress::Stopping if self.until == Until::Moment => {
+                format!(
+                    "warning: the cluster {cluster} has stopped, but its archive lacks its last entries."
+                )
+            }
+            Progress::Stopping => bail!(
+                "the cluster {cluster} has stopped, but its archive lacks its last writes, or one of its effects still runs. \
+                 Keep its hosts running: their `outrigger status` says why. To give those writes up, add --until {end}"
+            ),
+        })
     }
 }
 
@@ -128,11 +189,7 @@ impl<'a> Place<'a> {
             "--replaces needs a bucket in --load or in --archive, because only there the old cluster looks for its note. \
              Stop that cluster yourself"
         );
-        let known: Vec<_> = all.iter().flat_map(|place| place.listed.0.keys()).cloned().collect();
-        if let Some(unknown) = replaces.iter().find(|id| !known.contains(id)) {
-            let known = known.join(", ");
-            bail!("--replaces names {unknown}, but the archive has only these clusters: [{known}]");
-        }
+        check_are_known(replaces, all.iter().flat_map(|place| place.listed.0.keys()))?;
 
         // A test may replace the previous test below its own prefix. That must not concern production.
         all.retain(|place| {
@@ -142,10 +199,10 @@ impl<'a> Place<'a> {
         Ok(all)
     }
 
-    fn check(&mut self, successor: &str, replaces: &[String], has_moment: bool) -> Result<()> {
+    fn check(&mut self, successor: &str, replaces: &[String], until: Until) -> Result<()> {
         let live = self.listed.to_replace(successor, replaces, &self.prefix.place())?;
-        self.check_is_newest(&self.listed, has_moment)?;
-        if !has_moment {
+        self.check_is_newest(&self.listed, until)?;
+        if until == Until::End {
             self.check_none_grows(&live)?;
         }
 
@@ -158,8 +215,8 @@ impl<'a> Place<'a> {
     }
 
     /// Each restore begins a new archive. To restore an older one would lose all writes since that restore.
-    fn check_is_newest(&self, folders: &Folders, has_moment: bool) -> Result<()> {
-        let source = self.source.filter(|_| !has_moment);
+    fn check_is_newest(&self, folders: &Folders, until: Until) -> Result<()> {
+        let source = self.source.filter(|_| until != Until::Moment);
         let Some((later, end)) = source.and_then(|id| folders.later_than(id)) else {
             return Ok(());
         };
@@ -204,7 +261,8 @@ impl<'a> Place<'a> {
             // A provider that takes the same note again would also take that of another restore.
             is_exclusive &= !self.prefix.create_note(&note, files)?;
             self.prefix.say(&format!(
-                "The cluster {cluster} is replaced by {successor}. In case it still runs, this waits up to {} s until it has stopped.",
+                "The cluster {cluster} is replaced by {successor}. In case it still runs, this waits up to {} s until it has stopped. \
+                 If you interrupt this, that cluster stays replaced, and the same command finishes the restore.",
                 longest_wait_ms() / 1000
             ));
             notes.push(note);
@@ -220,33 +278,42 @@ impl<'a> Place<'a> {
     }
 
     /// Only time in which the bucket answers counts, because the old cluster cannot look at another. So an error ends this attempt.
-    fn wait_until_stopped(&self, fenced: &Fenced) -> Result<()> {
+    fn wait_until_stopped(&self, fenced: &Fenced) -> Result<Vec<Progress>> {
         let passed_ms = self.prefix.steady_ms().saturating_sub(fenced.at_ms);
         let left_ms = longest_wait_ms().saturating_sub(passed_ms).max(SLACK_MS);
+        self.prefix
+            .say(&format!("Waiting for the old cluster, for up to {} s…", left_ms.div_ceil(1000)));
 
-        let mut silent: Vec<_> = fenced.notes.iter().collect();
+        let mut all = Vec::new();
         for _ in 0..left_ms.div_ceil(POLL_MS) {
-            for note in std::mem::take(&mut silent) {
-                // Without conditional writes, another restore needs the whole time to show itself.
-                if !(self.has_stopped(note)? && fenced.is_exclusive) {
-                    silent.push(note);
-                }
-            }
-            if silent.is_empty() {
-                return Ok(());
-            }
             self.prefix.pause(POLL_MS);
+            all = fenced.notes.iter().map(|note| self.progress(note)).collect::<Result<_>>()?;
+            // Without conditional writes, another restore needs the whole time to show itself.
+            if fenced.is_exclusive && all.iter().all(|it| *it == Progress::Stopped) {
+                break;
+            }
         }
-        Ok(())
+        Ok(all)
     }
 
-    /// Whether the cluster has obeyed this note, and its archive has all that it has done.
-    fn has_stopped(&self, note: &Succession) -> Result<bool> {
+    fn progress(&self, note: &Succession) -> Result<Progress> {
         let mark = self.prefix.mark_of(&note.cluster)?.filter(|mark| mark.note == note.id);
-        let Some(last) = mark.and_then(|mark| mark.last) else { return Ok(false) };
+        let Some(mark) = mark else { return Ok(Progress::Silent) };
+        let Some(last) = mark.last else { return Ok(Progress::Stopping) };
+
         let spans = self.prefix.files(&note.cluster)?.spans;
-        Ok(spans.last().is_some_and(|(_, end)| end.index >= last))
+        let is_whole = spans.last().is_some_and(|(_, end)| end.index >= last);
+        Ok(if is_whole { Progress::Stopped } else { Progress::Stopping })
     }
+}
+
+fn check_are_known<'a>(replaces: &[String], known: impl Iterator<Item = &'a String>) -> Result<()> {
+    let known: Vec<_> = known.map(String::as_str).collect();
+    if let Some(unknown) = replaces.iter().find(|id| !known.contains(&id.as_str())) {
+        let known = known.join(", ");
+        bail!("--replaces names {unknown}, but the archive has only these clusters: [{known}]");
+    }
+    Ok(())
 }
 
 /// By then, a cluster that runs has found its note, and one that does not run has a gap.
@@ -256,7 +323,13 @@ pub(crate) fn longest_wait_ms() -> u64 {
 
 /// Refuses a loaded cluster that would begin beside a live one. `own` is its id, if a restore has drawn that.
 pub(crate) fn check_is_alone(folders: &Folders, own: Option<&str>, place: &str) -> Result<()> {
-    folders.to_replace(own.unwrap_or_default(), &[], place).map(drop)
+    let own = own.unwrap_or_default();
+    let has_run = folders.0.get(own).is_some_and(|folder| folder.files.newest.is_some());
+    ensure!(
+        !has_run,
+        "the cluster {own} has begun with the same data already, and has an archive in {place}"
+    );
+    folders.to_replace(own, &[], place).map(drop)
 }
 
 /// For `--replaces` at a cluster that has begun already. Returns the clusters that have got a note.
@@ -281,8 +354,10 @@ pub(crate) fn check_late(
     replaces: &[String],
     place: &str,
 ) -> Result<Vec<String>> {
-    if replaces.iter().any(|id| id == own) {
-        return Err(anyhow!("--replaces names {own}, which is this cluster. Name the old one"));
-    }
+    ensure!(
+        replaces.iter().all(|id| id != own),
+        "--replaces names {own}, which is this cluster. Name the old one"
+    );
+    check_are_known(replaces, folders.0.keys())?;
     folders.to_replace(own, replaces, place)
 }

@@ -122,8 +122,8 @@ impl Agent {
             }
             Request::TryBucket(access) => return Ok(json!(probes::try_bucket(&access)?)),
             Request::ListBucket(access) => return Ok(json!(probes::list_bucket(&access)?)),
-            Request::CheckTakeover { source, target, cluster, replaces, has_moment } => {
-                probes::check_takeover((&source, &cluster), &target, &replaces, has_moment)?;
+            Request::CheckTakeover { source, target, cluster, replaces, until } => {
+                probes::check_takeover((&source, &cluster), &target, &replaces, until)?;
             }
             Request::Replace { access, own, clusters, user } => {
                 probes::in_bucket(&access, |prefix| replace_late(prefix, &own, &clusters, &user))?;
@@ -209,10 +209,14 @@ fn command(program: &str, arguments: &[&str]) -> Command {
 
 /// Returns the output of a command. The error has its last lines.
 fn run(command: &mut Command) -> Result<String> {
+    Ok(String::from_utf8_lossy(&run_for_all_output(command)?.stdout).trim().to_owned())
+}
+
+fn run_for_all_output(command: &mut Command) -> Result<std::process::Output> {
     let name = command.get_program().display().to_string();
     let done = command.output().map_err(|error| anyhow!("cannot run {name}: {error}"))?;
     ensure!(done.status.success(), "{}", last_lines(&[&done.stdout[..], &done.stderr].concat()));
-    Ok(String::from_utf8_lossy(&done.stdout).trim().to_owned())
+    Ok(done)
 }
 
 fn last_lines(output: &[u8]) -> String {

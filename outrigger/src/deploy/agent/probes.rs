@@ -14,9 +14,9 @@ use bucket::{Address, Bucket, Secrets};
 use protocol::client::overview::size_text;
 use tempfile::NamedTempFile;
 
-use super::{command, run};
+use super::{command, run, service};
 use crate::backups::succession::folders::Folders;
-use crate::backups::succession::takeover::{Request, Takeover};
+use crate::backups::succession::takeover::{Request, Takeover, Until};
 use crate::backups::{places, restore};
 use crate::deploy::messages::{BucketAccess, Runtime};
 use crate::deploy::setup::{DATA, GROUP, HTTP_PORT};
@@ -156,15 +156,15 @@ pub(super) fn check_takeover(
     (source, cluster): (&BucketAccess, &str),
     target: &BucketAccess,
     replaces: &[String],
-    has_moment: bool,
+    until: Until,
 ) -> Result<()> {
     let check = |source: &Bucket, target: &Bucket| {
         let request = Request {
             source: Some((source, cluster)),
             target: Some(target),
             replaces,
-            has_moment,
-            earlier_id: restore::earlier_id(Path::new(DATA)),
+            until,
+            earlier_id: restore::earlier_id(Path::new(service::data_directory())),
             new_id: restore::draw_id(),
         };
         Takeover::check(request).map(drop)

@@ -10,11 +10,12 @@ use anyhow::{Context, Result, bail, ensure};
 use protocol::internal::system::own_file;
 use protocol::keys::KEY_FILE;
 
-use super::{command, libraries, run, trees};
+use super::{command, libraries, run, run_for_all_output, trees};
 use crate::backups::restore;
 use crate::deploy::messages::Facts;
 use crate::deploy::setup::{self, DATA, EXECUTABLE, GROUP, STAMP_VARIABLE};
 use crate::deploy::sum_of;
+use crate::os::output::print;
 use crate::os::waiting::pause;
 
 const NAME: &str = "outrigger.service";
@@ -33,7 +34,8 @@ fn property(name: &str) -> Result<String> {
     systemctl(&["show", "--value", "--property", name])
 }
 
-fn data_directory() -> &'static str {
+/// systemd makes the link at the first start of the service.
+pub(super) fn data_directory() -> &'static str {
     if Path::new(DATA).exists() { DATA } else { PRIVATE_DATA }
 }
 
@@ -153,7 +155,13 @@ pub(super) fn set_aside() -> Result<()> {
 pub(super) fn new_cluster() -> Result<()> {
     run(&mut command("systemctl", &["daemon-reload"]))?;
     systemctl(&["stop"])?;
-    run(&mut command(EXECUTABLE, &["new-cluster", data_directory(), "--config", setup::NODE]))?;
+    let words = ["new-cluster", data_directory(), "--config", setup::NODE];
+    let done = run_for_all_output(&mut command(EXECUTABLE, &words))?;
+
+    let notes = String::from_utf8_lossy(&done.stderr);
+    for warning in notes.lines().filter(|line| line.starts_with("warning: ")) {
+        print(&format!("{warning}\n"));
+    }
     Ok(())
 }
 

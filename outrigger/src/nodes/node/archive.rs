@@ -121,7 +121,8 @@ impl ArchiveArgs {
 
         takeover::check_is_alone(&folders, own, &bucket.address().to_string()).map_err(|error| {
             usage(format!(
-                "this node begins no cluster with its restored data: {error}\nThat data may be outdated by now. So empty {}, and restore again",
+                "this node begins no cluster with its restored data: {error}\nThat data may be outdated by now, so empty {}. \
+                 Restore again only if this node is to replace the cluster that goes on",
                 directory.display()
             ))
         })

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::thread::Builder;
 
 use anyhow::{Result, bail, ensure};
+use bucket::Bucket;
 use protocol::internal::this_user;
 use protocol::machine::versions::LOADED_LINK;
 use protocol::member::PEERS_FILE;
@@ -16,7 +17,8 @@ use tracing::warn;
 use super::new_cluster::Order;
 use super::waiting::Waiting;
 use super::{Node, all_new};
-use crate::backups::restore::{Fetched, SUCCESSOR_FILE};
+use crate::backups::places;
+use crate::backups::restore::{self, Fetched, SUCCESSOR_FILE};
 use crate::backups::succession::{self, takeover};
 use crate::os::error::usage;
 use crate::os::shell::{for_shell, invoked_as};
@@ -43,6 +45,14 @@ pub(super) fn decide(given: &Node, node: &mut NodeSettings, directory: &Path) ->
     }
 
     if !can_join(given, node, directory) {
+        ensure!(
+            restore::earlier_id(directory).is_none(),
+            usage(format!(
+                "the restore into {} is not complete, and may have stopped the old cluster. Run the same `{} new-cluster` again",
+                directory.display(),
+                invoked_as()
+            ))
+        );
         given.archive.look_before_founding(directory, &mut waiting)?;
         bail!(usage(what_to_type(given, &node.dir)));
     }
@@ -57,15 +67,25 @@ fn replace_late(given: &Node, directory: &Path) -> Result<()> {
     let own = identity::cluster_of(&directory.join("raft")).ok().flatten();
     let Some(own) = own.filter(|_| !given.replaces.is_empty()) else { return Ok(()) };
     let of_source = || Some(succession::prefix_of(given.load.as_deref()?).ok()?.0);
-    let Some(prefix) = given.archive.prefix().ok().flatten().or_else(of_source) else {
+    let prefixes: Vec<_> =
+        given.archive.prefix().ok().flatten().into_iter().chain(of_source()).collect();
+    if prefixes.is_empty() {
         warn!(
             "--replaces has no effect, because neither --archive nor --load names a bucket. Stop the old cluster yourself"
         );
         return Ok(());
-    };
+    }
 
     let (own, replaces) = (format!("{own:032x}"), given.replaces.clone());
-    let work = move || match takeover::replace_late(&prefix, &own, &replaces, &this_user()) {
+    let replace = move || {
+        // A cluster that was restored for a test has another prefix than its predecessor.
+        let has_old = |prefix: &&Bucket| {
+            places::clusters_in(prefix).is_ok_and(|ids| ids.contains(&replaces[0]))
+        };
+        let prefix = prefixes.iter().find(has_old).unwrap_or(&prefixes[0]);
+        takeover::replace_late(prefix, &own, &replaces, &this_user())
+    };
+    let work = move || match replace() {
         Ok(clusters) => {
             for cluster in clusters {
                 warn!(

@@ -113,9 +113,11 @@ pub(crate) fn run(arguments: &[OsString]) -> Result<ExitCode> {
     let program = command
         .map_or_default(|words| format!(" -- {}", words.join(" ".as_ref()).to_string_lossy()));
     let place = for_shell(&node.dir);
+    let config =
+        given.config.as_deref().map_or_default(|file| format!(" --config {}", for_shell(file)));
     let content = if loaded.is_some() { "a cluster with this data" } else { "an empty cluster" };
     succeed_with(&format!(
-        "The node in {place} begins {content} when it starts. Start its service, or: {} node {place}{program}",
+        "The node in {place} begins {content} when it starts. Start its service, or: {} node {place}{config}{program}",
         invoked_as()
     ))
 }

@@ -24,7 +24,7 @@ use self::actors::{Actor, Simulation};
 use self::world::{Entry, OLD, World};
 use super::folders::Folders;
 use super::prefix::Prefix;
-use super::takeover::{self, Request, Takeover};
+use super::takeover::{self, Request, Takeover, Until};
 
 const FAULTS_MS: u64 = 400_000;
 /// Longer than any restore.
@@ -60,11 +60,11 @@ fn restore(actor: &Actor, flags: Flags, directory: usize) -> Result<()> {
             (newest.to_owned(), folders.0.keys().cloned().collect())
         }
     };
-    let (has_moment, earlier_id, new_id) = actor.with(|world| {
-        let has_moment = !world.is_healing && world.rng.random_bool(0.5);
+    let (until, earlier_id, new_id) = actor.with(|world| {
+        let until = *[Until::End, Until::Now].choose(&mut world.rng).unwrap();
         world.has_asked_to_replace |= !replaces.is_empty();
         (
-            has_moment,
+            until,
             world.directories[directory].clone(),
             format!("{:032x}", world.rng.random::<u128>()),
         )
@@ -74,7 +74,7 @@ fn restore(actor: &Actor, flags: Flags, directory: usize) -> Result<()> {
         source: Some((prefix, &source)),
         target: has_target.then_some(prefix),
         replaces: &replaces,
-        has_moment,
+        until,
         earlier_id,
         new_id: new_id.clone(),
     };
@@ -106,7 +106,7 @@ fn restore(actor: &Actor, flags: Flags, directory: usize) -> Result<()> {
     takeover::check_is_alone(&Folders::below(prefix)?, Some(&id), "the prefix")?;
     actor.with(|world| {
         world.directories[directory] = None;
-        world.begin_successor(id, log, has_moment.then_some(&source));
+        world.begin_successor(id, log);
     });
     Ok(())
 }
@@ -115,8 +115,15 @@ fn start_restore(simulation: &mut Simulation, flags: Flags, directory: usize) {
     simulation.start_restore(directory, move |actor| {
         let Err(error) = restore(actor, flags, directory) else { return };
         let error = error.to_string();
-        let kinds =
-            ["nothing stops", "still grows", "meanwhile", "has gone on", "is itself", "is down"];
+        let kinds = [
+            "nothing stops",
+            "still grows",
+            "meanwhile",
+            "has gone on",
+            "is itself",
+            "is down",
+            "lacks its last",
+        ];
         let kind = kinds.into_iter().find(|kind| error.contains(kind));
         actor.with(|world| {
             world.trace(&format!("a restore with the flags {flags:?} fails: {error}"));

@@ -68,7 +68,6 @@ pub(super) struct World {
     seed: u64,
     pub(super) rng: StdRng,
     pub(super) now_ms: u64,
-    pub(super) is_healing: bool,
     pub(super) clusters: Vec<Cluster>,
     /// The cluster that has begun last, or that an admin has let go on.
     live: usize,
@@ -178,7 +177,6 @@ impl World {
         Self {
             seed,
             now_ms: 0,
-            is_healing: false,
             clusters: vec![old],
             live: 0,
             notes: BTreeMap::new(),
@@ -343,17 +341,12 @@ impl World {
         }
     }
 
-    /// Its operator resumes the effects at once. One who names a moment in the archive of `chosen` gives up the later clusters.
-    pub(super) fn begin_successor(&mut self, id: String, log: Vec<Entry>, chosen: Option<&String>) {
+    /// Its operator resumes the effects at once.
+    pub(super) fn begin_successor(&mut self, id: String, log: Vec<Entry>) {
         self.trace(&format!("cluster {} begins, as {id}", self.clusters.len()));
         self.count("successors");
-        let is_given_up = chosen.is_some_and(|chosen| *chosen != self.clusters[self.live].id);
         self.clusters.push(Cluster::new(id, log, *[1, 3].choose(&mut self.rng).unwrap()));
         self.live = self.clusters.len() - 1;
-
-        if is_given_up {
-            self.give_up_the_others();
-        }
         self.check_nothing_is_lost();
     }
 
@@ -420,7 +413,6 @@ impl World {
 
     /// The bucket and the old cluster come back first, so that an overrule is complete when the successors do.
     pub(super) fn heal(&mut self) {
-        self.is_healing = true;
         self.bucket_up_at_ms = self.bucket_up_at_ms.min(self.now_ms);
         for (at, cluster) in self.clusters.iter_mut().enumerate() {
             let back_at_ms = self.now_ms + if at == 0 { 0 } else { 30_000 };
