@@ -13,6 +13,7 @@ mod dispatch;
 mod events;
 mod freshness;
 mod greetings;
+mod held;
 mod leadership;
 mod log_reads;
 mod reads;
@@ -33,6 +34,7 @@ pub use crate::control::{Condition, Fence, GAP_MS, Majority, Verdicts, role_name
 
 use self::committed::Feed;
 use self::freshness::Freshness;
+use self::held::Held;
 use self::leadership::Handover;
 use self::log_reads::LogReads;
 use self::reads::ReadGroups;
@@ -70,8 +72,7 @@ pub struct DigestEntries {
     next_id: u64,
     /// Proposals of the current step, by rising id, until the core has given them an index.
     proposed: VecDeque<(ProposalId, Waiting)>,
-    /// The writes that wait for a look at the bucket, or for the fence that a look has found.
-    held: Vec<Submission>,
+    held: Held,
     pending: Pending,
     commands_waiting: Tickets,
     peers_waiting: BTreeMap<Token, (oneshot::Sender<Envelope>, u64)>,
@@ -118,7 +119,7 @@ impl DigestEntries {
             now: 0,
             next_id: 1,
             proposed: VecDeque::new(),
-            held: Vec::new(),
+            held: Held::default(),
             pending: Pending::default(),
             commands_waiting: Tickets::default(),
             peers_waiting: BTreeMap::new(),
@@ -194,7 +195,12 @@ impl DigestEntries {
         for event in events.drain(..) {
             self.handle_event(event, &mut proposals, &mut actions);
         }
-        self.release_held(&mut proposals);
+        let can_commit = self.raft().role() == RoleName::Leader && !self.handover.is_draining;
+        let lineage = self.commits.sessions().table().lineage();
+        let must_wait = can_commit && self.controllers.fence.holds_writes(lineage);
+        for submission in self.held.release(must_wait) {
+            self.admit(submission, &mut proposals);
+        }
         self.confirm_new_reads(&mut actions);
         if !proposals.is_empty() {
             let proposals = self.with_pauses(proposals);

@@ -15,36 +15,8 @@ use crate::pipeline::pending::Waiting;
 use crate::session::{CommandId, checksum};
 
 impl DigestEntries {
-    /// Lets a command wait, if a restore may have replaced this cluster. The successor would lack it.
-    pub(super) fn admit_or_hold(&mut self, submission: Submission, proposals: &mut Vec<Proposal>) {
-        // A candidate may lead when the core gets the command.
-        let may_lead = self.raft().role() != RoleName::Follower;
-        if self.held.is_empty() && !(may_lead && self.holds_writes()) {
-            self.admit(submission, proposals);
-        } else if self.held.len() < MAX_WAITING_CALLERS {
-            self.held.push(submission);
-        } else {
-            drop(submission.reply.send(Err(SubmitError::Busy.into())));
-        }
-    }
-
-    /// Call it after the events of a turn.
-    pub(super) fn release_held(&mut self, proposals: &mut Vec<Proposal>) {
-        if self.held.is_empty() || self.raft().role() == RoleName::Leader && self.holds_writes() {
-            return;
-        }
-        for submission in std::mem::take(&mut self.held) {
-            self.admit(submission, proposals);
-        }
-    }
-
-    fn holds_writes(&self) -> bool {
-        !self.handover.is_draining
-            && self.controllers.fence.holds_writes(self.commits.sessions().table().lineage())
-    }
-
     /// Turns a command into a proposal for the core, or refuses it. Its way goes on in [`Self::run_second_stage`].
-    fn admit(&mut self, submission: Submission, proposals: &mut Vec<Proposal>) {
+    pub(super) fn admit(&mut self, submission: Submission, proposals: &mut Vec<Proposal>) {
         let Submission { kind, session, sequence, acked_below, body, caller, timeout_ticks, reply } =
             submission;
         let expires = self.commits.deadline(timeout_ticks);

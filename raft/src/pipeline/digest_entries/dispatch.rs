@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{
     DigestEntries, EntriesActions, EntriesEvent, FetchFor, PEER_ANSWER_TICKS, core, leadership,
 };
-use crate::consensus::{Envelope, Input, Proposal, Token};
+use crate::consensus::{Envelope, Input, Proposal, RoleName, Token};
 use crate::control;
 use crate::pipeline::digest_commits::{CommitsEvent, Read};
 
@@ -53,7 +53,16 @@ impl DigestEntries {
                 let status = self.raft().status();
                 self.reports.note(status.id, &status).lack_of_room = lack;
             }
-            EntriesEvent::Submit(submission) => self.admit_or_hold(submission, proposals),
+            EntriesEvent::Submit(submission) => {
+                // A candidate may lead when the core gets the command.
+                let may_commit =
+                    self.raft().role() != RoleName::Follower && !self.handover.is_draining;
+                let lineage = self.commits.sessions().table().lineage();
+                let must_wait = may_commit && self.controllers.fence.holds_writes(lineage);
+                if let Some(submission) = self.held.pass(submission, must_wait) {
+                    self.admit(submission, proposals);
+                }
+            }
             EntriesEvent::Write(write) => self.admit_tagged(write, proposals),
             EntriesEvent::Query { query, timeout_ticks, backlog, reply } => {
                 let expires = self.commits.deadline(timeout_ticks);
