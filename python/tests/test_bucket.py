@@ -204,10 +204,11 @@ def test_node_that_stops_leaves_all_in_the_bucket_and_the_next_one_goes_on(
     assert len(site.rows("as-of", site.url, "0s")) >= len(site.acknowledged)
     # The backup has had no trial so far.
     assert "Saved and tried" not in site.log()
-    s3.fault = lambda method, path: "AccessDenied" if "?delete" in path else None
+    s3.fault = lambda method, path: "one key" if "?delete" in path else None
     site.start(0, "--archive-keep-for=1s")
     site.shows(lambda: "Saved and tried" in site.log())
     site.shows(lambda: "cannot delete old files" in site.ask("status", "--check"))
+    site.shows(lambda: "the credentials do not allow it" in site.ask("status", "--check"))
     s3.fault = lambda *_: None
     site.shows(lambda: "cannot delete old files" not in site.ask("status", "--check"))
     s3.fault = lambda *_: "SlowDown"

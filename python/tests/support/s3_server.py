@@ -25,7 +25,7 @@ PROGRAM = os.environ.get("S3_SERVER", "weed")
 KEY_ID, SECRET = "archiver", "a-secret-that-no-message-may-show"
 Fault = Callable[
     [str, str], str | None
-]  # From a method and a path to "half", "down", or a code of S3.
+]  # From a method and a path to "half", "down", "one key", or a code of S3.
 
 
 class Server:
@@ -75,6 +75,13 @@ class Server:
                         behind.request(self.command, self.path, body or None, dict(self.headers))
                         answer = behind.getresponse()
                         status, headers, body = answer.status, answer.getheaders(), answer.read()
+                elif fault == "one key":
+                    # As Amazon refuses a `DeleteObjects`.
+                    refusal = "<Key>a</Key><Code>AccessDenied</Code><Message>Denied</Message>"
+                    status, body = (
+                        200,
+                        f"<DeleteResult><Error>{refusal}</Error></DeleteResult>".encode(),
+                    )
                 else:
                     status, body = (
                         503 if fault.startswith("SlowDown") else 403,
