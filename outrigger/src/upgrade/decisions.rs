@@ -15,7 +15,7 @@ use protocol::tables::lineage::Lineage;
 use raft_client::Options;
 use serde::de::DeserializeOwned;
 
-use super::nodes::{ANSWER_LIMIT, Change, within};
+use super::nodes::{ANSWER_LIMIT, Change, Node, within};
 use crate::supervisor::control::Description;
 
 /// Longest wait for an entry.
@@ -137,9 +137,28 @@ fn remove_files(change: &Change) -> Result<()> {
 
 /// Returns whether the log has the decision.
 async fn write(cluster: &Description, change: &Change, outcome: Outcome) -> bool {
+    let is_refusal = matches!(outcome, Outcome::Refused { .. });
     let decision = Decision { version: change.new, replaces: change.old, outcome };
-    has_level(cluster, change).await
-        && ask::<()>(cluster, change, &Request::Decide { decision }).await.is_ok()
+    let is_written = has_level(cluster, change).await
+        && ask::<()>(cluster, change, &Request::Decide { decision }).await.is_ok();
+
+    // A follower applies the entry after the leader has answered, and until then goes by the former decision.
+    let has_spread = async {
+        for node in &change.nodes {
+            while let Ok(lineage) = ask_node::<Lineage>(cluster, node, &Request::Lineage).await {
+                let known = lineage.decision_about(change.new).map(|it| &it.outcome);
+                if matches!(known, Some(Outcome::Refused { .. })) == is_refusal {
+                    break;
+                }
+                tokio::time::sleep(super::INTERVAL).await;
+            }
+        }
+    };
+    if is_written {
+        // A node that is further behind does not hold up the command.
+        _ = tokio::time::timeout(ANSWER_LIMIT, has_spread).await;
+    }
+    is_written
 }
 
 async fn has_level(cluster: &Description, change: &Change) -> bool {
@@ -158,10 +177,17 @@ async fn ask<T: DeserializeOwned>(
     change: &Change,
     request: &Request,
 ) -> Result<T> {
-    let Options { credentials, timeout, .. } = cluster.client_options();
     let node =
         change.nodes.iter().max_by_key(|node| node.status.commit_index).context("no node runs")?;
+    ask_node(cluster, node, request).await
+}
 
+async fn ask_node<T: DeserializeOwned>(
+    cluster: &Description,
+    node: &Node,
+    request: &Request,
+) -> Result<T> {
+    let Options { credentials, timeout, .. } = cluster.client_options();
     let answer = async {
         let operator =
             Operator::connect(&node.description.endpoint(), credentials.as_ref(), 0, timeout)

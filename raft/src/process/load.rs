@@ -406,7 +406,8 @@ mod tests {
             let config = config(&new);
             let mut data_dir = DataDir::open(&new.join("raft")).unwrap();
             load(&config, &old, NodeInfo::default(), &mut data_dir, &disk).unwrap();
-            let due = Jump { after: Index(8), origin: 7, first: None, source: None };
+            let source = Some(Source { cluster: 7, is_replaced: false });
+            let due = Jump { after: Index(8), origin: 7, first: None, source };
             assert_eq!(jump::attempt(&config, &data_dir, &disk).unwrap(), Some(due));
             let store = Stored::open(&disk, &StorageOptions::of(&config, &data_dir)).unwrap().store;
             store.set_origin(due.origin);
