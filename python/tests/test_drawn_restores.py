@@ -252,7 +252,9 @@ class History:
         self.check(live)
 
     def check(self, live: int) -> None:
-        rows = self.site.rows(f"--data=node{live}", select="SELECT balance FROM paid")
+        rows = self.site.rows(
+            f"--data=node{live}", "--timeout-ms=60000", select="SELECT balance FROM paid"
+        )
         assert self.owed - {balance for [balance] in rows} == set(), "these writes are lost"
 
         # The bank drops an id that it knows.
