@@ -182,7 +182,7 @@ class History:
             if first.returncode != 0 or mishap == "a lost restore":
                 first = self.restore(FIRST, old, *flags)
         said = first.communicate()[0]
-        assert first.returncode == 0, said
+        assert first.returncode == 0, said + self.site.ask("status", "--all") + self.site.log()
         return FIRST
 
     def end_old(self, fate: str, nodes: range, old: str) -> list[str]:

@@ -77,7 +77,8 @@ class Server:
                         status, headers, body = answer.status, answer.getheaders(), answer.read()
                 elif fault == "one key":
                     # As Amazon refuses a `DeleteObjects`.
-                    refusal = "<Key>a</Key><Code>AccessDenied</Code><Message>Denied</Message>"
+                    key = body.decode().split("<Key>")[1].split("</Key>")[0]
+                    refusal = f"<Key>{key}</Key><Code>AccessDenied</Code><Message>No</Message>"
                     status, body = (
                         200,
                         f"<DeleteResult><Error>{refusal}</Error></DeleteResult>".encode(),

@@ -261,7 +261,7 @@ impl<'a> Place<'a> {
             // A provider that takes the same note again would also take that of another restore.
             is_exclusive &= !self.prefix.create_note(&note, files)?;
             self.prefix.say(&format!(
-                "The cluster {cluster} is replaced by {successor}. In case it still runs, this waits up to {} s until it has stopped. \
+                "The cluster {cluster} is replaced by {successor}. In case it still runs, this waits up to {} s for its answer. \
                  If you interrupt this, that cluster stays replaced, and the same command finishes the restore.",
                 longest_wait_ms() / 1000
             ));
@@ -281,12 +281,19 @@ impl<'a> Place<'a> {
     fn wait_until_stopped(&self, fenced: &Fenced) -> Result<Vec<Progress>> {
         let passed_ms = self.prefix.steady_ms().saturating_sub(fenced.at_ms);
         let left_ms = longest_wait_ms().saturating_sub(passed_ms).max(SLACK_MS);
-        self.prefix
-            .say(&format!("Waiting for the old cluster, for up to {} s…", left_ms.div_ceil(1000)));
+        self.prefix.say(&format!(
+            "Waiting for the old cluster to answer, for up to {} s…",
+            left_ms.div_ceil(1000)
+        ));
 
-        let mut all = Vec::new();
-        for _ in 0..left_ms.div_ceil(POLL_MS) {
+        // A cluster that has obeyed its note gets further time, for its running effects and its last upload.
+        let limit_ms = |all: &[Progress]| {
+            left_ms + if all.contains(&Progress::Stopping) { longest_wait_ms() } else { 0 }
+        };
+        let (mut all, mut waited_ms) = (Vec::new(), 0);
+        while waited_ms < limit_ms(&all) {
             self.prefix.pause(POLL_MS);
+            waited_ms += POLL_MS;
             all = fenced.notes.iter().map(|note| self.progress(note)).collect::<Result<_>>()?;
             // Without conditional writes, another restore needs the whole time to show itself.
             if fenced.is_exclusive && all.iter().all(|it| *it == Progress::Stopped) {
