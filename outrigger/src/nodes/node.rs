@@ -66,7 +66,7 @@ pub(crate) struct Node {
     /// 2026-05-04T14:30:00Z [default: its end]
     #[arg(long, value_name = "WHEN")]
     until: Option<String>,
-    /// With a bucket: the id of the old cluster. The restore stops it for good, and waits up to 75 s for its last
+    /// With a bucket: the id of the old cluster. The restore stops it for good, and waits for its last
     /// writes. It is needed if --archive has the prefix of that cluster. For a test, leave both out
     #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = succession::cluster_id)]
     replaces: Vec<String>,
