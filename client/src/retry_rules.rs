@@ -176,7 +176,9 @@ impl From<SubmitError> for AttemptError {
     fn from(error: SubmitError) -> Self {
         let next = match &error {
             SubmitError::NotLeader { hint } => next_node(hint.as_ref()),
-            SubmitError::Busy => Next::Pause,
+            SubmitError::Busy | SubmitError::Declined { code: DeclineCode::NotStarted, .. } => {
+                Next::Pause
+            }
             SubmitError::TooLarge { bytes, limit } => {
                 Next::Stop(Refusal::TooLarge { bytes: *bytes, limit: *limit })
             }
@@ -427,6 +429,7 @@ mod tests {
             (not_leader("localhost:9"), NotApplied, Next::OtherNode(Some(endpoint(9)))),
             (not_leader("nonsense"), NotApplied, Next::OtherNode(None)),
             (SubmitError::Busy, NotApplied, Next::Pause),
+            (SubmitError::not_started("not connected yet"), NotApplied, Next::Pause),
             stops(TooLarge { bytes: 3, limit: 2 }, Refusal::TooLarge { bytes: 3, limit: 2 }),
             stops(SessionExpired { session: 4 }, Refusal::SessionExpired { session: 4 }),
             stops(OutsideWindow { sequence: 5 }, Refusal::OutsideWindow { sequence: 5 }),

@@ -210,7 +210,7 @@ def test_grown_process_is_replaced_once_and_then_status_tells(service: Service, 
     # Files are a reason all the same.
     service.post(route, files=130)
     harness.until("the next one takes over", lambda: service.post(route) != second)
-    assert "program failed" not in service.run("logs")
+    assert "program failed" not in service.run("logs", "--lines=1000")
 
 
 def test_kept_copy_is_replaced_like_the_files_on_the_disk(service: Service) -> None:
@@ -218,7 +218,7 @@ def test_kept_copy_is_replaced_like_the_files_on_the_disk(service: Service) -> N
     service.run("rollback")
     first = service.post("call/command", files=130)
     harness.until("the successor takes over", lambda: service.post("call/command") != first)
-    assert "program failed" not in service.run("logs")
+    assert "program failed" not in service.run("logs", "--lines=1000")
 
 
 def ends(service: Service, count: int) -> list[int | None]:

@@ -84,7 +84,7 @@ fn authority_vouches_only_for_what_its_certificate_allows() {
         assert!(output.contains(expected), "{line}\nexpected: {expected}\nfound: {output}");
     }
     cluster.until_told(&["status"], "the trusted authority next is not valid before");
-    cluster.until_told(&["logs"], "the certificate of a client is refused");
+    cluster.until_told(&["logs", "--lines=1000"], "the certificate of a client is refused");
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn authority_that_expires_while_it_is_trusted_ends_the_rights_of_its_clients() {
     cluster.until_told(&["status"], "the trusted authority old has expired at");
     let refusal = run("put c");
     assert!(refusal.contains("the authority old of this certificate has expired"), "{refusal}");
-    cluster.until_told(&["logs"], "the trusted authority old has expired at");
+    cluster.until_told(&["logs", "--lines=1000"], "the trusted authority old has expired at");
     // The same name and key with a later end.
     let renew = "openssl x509 -in old.pem -signkey old.key -days 9 -out new.pem";
     assert!(run(&format!("{renew}; $o access trust new.pem old.pem")).contains("Name a valid"));
@@ -136,7 +136,10 @@ fn token_that_a_client_uses_at_its_end_is_in_status_metrics_and_log_until_it_is_
     assert!(get(&monitor).body.contains(&due));
     cluster.control(&["revoke", "old"]);
     wait_until("the warning ends", || !cluster.control(&["status"]).contains(&warning));
-    assert_eq!(cluster.until_told(&["logs"], &warning).matches(&warning).count(), 1);
+    assert_eq!(
+        cluster.until_told(&["logs", "--lines=1000"], &warning).matches(&warning).count(),
+        1
+    );
 }
 
 #[test]

@@ -62,7 +62,7 @@ fn failed_outcome_leaves_no_change_and_runs_with_the_next_version() {
         cluster.client(&["submit", command]);
     }
     cluster.until_told(&["timers"], "timer: unknown  what is that");
-    cluster.until_told(&["logs"], "\"unknown\": what is that");
+    cluster.until_told(&["logs", "--lines=1000"], "\"unknown\": what is that");
     cluster.until_told(&["log"], "has failed: ValueError: in process");
     cluster.until_told(&["compare"], "All 3 copies are equal");
     assert_eq!(cluster.client(&["query"]).trim(), "served");

@@ -36,7 +36,7 @@ fn new_cluster_and_upgrade_refuse_what_is_new_and_an_old_stray_causes_a_warning(
     fs::remove_file(format!("{}/node1/machine/versions/strays", cluster.data())).unwrap();
     write(&cluster, "migrations/2_old/up.sql", "SELECT 1");
     cluster.start(&flags);
-    cluster.until_told(&["logs"], "2_old looks like a migration");
+    cluster.until_told(&["logs", "--lines=1000"], "2_old looks like a migration");
 
     write(&cluster, "migrations/3_new/up.sql", "SELECT 1");
     cluster.refuses(&["upgrade"], "3_new looks like a migration");
@@ -108,7 +108,7 @@ fn flaw_is_a_warning_for_the_version_that_runs_and_stops_a_new_one() {
     cluster.control(&["stop"]);
     fs::write(&library, "nothing checks the amount").unwrap();
     cluster.start(&flags);
-    cluster.until_told(&["logs"], "nothing checks the amount");
+    cluster.until_told(&["logs", "--lines=1000"], "nothing checks the amount");
     assert_eq!(cluster.client(&["submit", r#"add {"name": "tea"}"#]), "2\n");
     write(&cluster, "counts.py", &format!("{program}# Changed"));
     cluster.refuses(&["upgrade"], "nothing checks the amount");

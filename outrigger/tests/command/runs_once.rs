@@ -108,7 +108,7 @@ fn all_copies_have_the_id_that_the_client_got_and_a_bug_stops_nothing() {
             .body
             .contains("outrigger_commands_failed_total 20")
     );
-    let logs = cluster.control(&["logs"]);
+    let logs = cluster.control(&["logs", "--lines=1000"]);
     assert!(!logs.contains("program failed"), "{logs}");
     assert!(!cluster.control(&["log"]).contains(&ids[0]), "a result can be a secret");
     let results = cluster.control(&["log", "--results", "--key", "tea"]);

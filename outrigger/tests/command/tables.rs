@@ -102,7 +102,7 @@ fn tables_survive_a_killed_leader_and_an_exception_restarts_nothing() {
     assert!(
         ask(&cluster, 1, "POST /v1/call/add", &[], "{\"a\": 1}").body.contains("CommandFailed")
     );
-    let logs = cluster.control(&["logs"]);
+    let logs = cluster.control(&["logs", "--lines=1000"]);
     assert!(!logs.contains("program failed"), "{logs}");
 
     cluster.control(&["kill", "1"]);

@@ -63,7 +63,9 @@ fn flipped_bit_on_the_next_leader_reaches_nobody() {
     cluster.until_told(&["compare"], "All 3 copies are equal");
     let rebuilt = [1, 2, 3].map(|node| machine(&cluster, node).join("damaged").exists());
     assert_eq!(rebuilt, [false, true, false]);
-    assert!(cluster.control(&["logs"]).contains("has a wrong checksum"));
+    // The words of the cause depend on who reads the page first: a statement, or the search for damage.
+    let logs = cluster.control(&["logs", "--lines=1000"]);
+    assert!(logs.contains("data is damaged; rebuilding it"), "{logs}");
 }
 
 #[test]

@@ -13,6 +13,7 @@ use super::recorded::sentence;
 fn recorded_refusals_are_said_and_recognised() {
     for (error, name) in [
         (SubmitError::no_room("the disk is full"), "refusal/no-room"),
+        (SubmitError::not_started("not connected yet"), "refusal/not-started"),
         (SubmitError::sequence_reused(7), "refusal/sequence-reused"),
     ] {
         let recorded =

@@ -316,6 +316,8 @@ pub enum DeclineCode {
     NotAllowed,
     /// The session has used this sequence number for another command.
     SequenceReused,
+    /// The command works once the leader's state machine has started, so clients send it again.
+    NotStarted,
 }
 
 impl SubmitError {

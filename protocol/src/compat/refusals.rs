@@ -1,6 +1,8 @@
 //! The errors that release 0.1.22 has no variants for. Its nodes and clients know them by their texts, so on the raft port each
 //! travels as such a text in an older variant. This module writes the texts, and turns them back into variants when they arrive.
 
+use std::fmt::Display;
+
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::client::operation::OperationError;
@@ -12,6 +14,7 @@ use crate::tables::rejection::{NO_ROOM_TAG, PAUSED_TAG};
 pub const NOT_ALLOWED: &str = "not allowed for this client: ";
 /// Begins the reason why a replaced cluster refuses writes.
 pub(crate) const REPLACED: &str = "replaced: ";
+const NOT_STARTED: &str = "the state machine has not started yet: ";
 /// Ends the reason of [`QueryError::NoLeader`].
 const NO_LEADER: &str = "no leader answers";
 const SEQUENCE_REUSED: &str = "was used for another command. This is a bug of the client: use a new \
@@ -27,6 +30,12 @@ impl SubmitError {
     /// Refuses a command until an operator has taken this step.
     pub fn paused(step: &str) -> Self {
         Self::Declined { code: DeclineCode::Paused, reason: format!("{PAUSED_TAG}{step}") }
+    }
+
+    /// Refuses a command until the leader's state machine runs. `condition` is its status.
+    pub fn not_started(condition: impl Display) -> Self {
+        let reason = format!("{NOT_STARTED}{condition}");
+        Self::Declined { code: DeclineCode::NotStarted, reason }
     }
 
     /// Refuses a command whose number the session has used for another one.
@@ -49,6 +58,7 @@ fn code_of(reason: &str) -> Option<DeclineCode> {
         (PAUSED_TAG, DeclineCode::Paused),
         (REPLACED, DeclineCode::Replaced),
         (NOT_ALLOWED, DeclineCode::NotAllowed),
+        (NOT_STARTED, DeclineCode::NotStarted),
     ];
     let found = beginnings.into_iter().find(|(beginning, _)| reason.starts_with(beginning));
     let reused = || reason.ends_with(SEQUENCE_REUSED).then_some(DeclineCode::SequenceReused);

@@ -290,16 +290,15 @@ impl ClientServer {
     fn not_ready(&self) -> SubmitError {
         let has_started = self.shared.machine.borrow().name.is_some();
         let commits = self.shared.commits.borrow();
-        let reason = if commits.poison.is_some() {
-            format!("the program must first get past an earlier command: {}", commits.machine)
-        } else if commits.is_attached() {
-            return SubmitError::Busy;
-        } else if !has_started || commits.cluster_machine.is_empty() {
-            format!("the state machine has not started yet: {}", commits.machine)
+        if commits.poison.is_some() {
+            let reason =
+                format!("the program must first get past an earlier command: {}", commits.machine);
+            SubmitError::Refused { reason }
+        } else if !commits.is_attached() && (!has_started || commits.cluster_machine.is_empty()) {
+            SubmitError::not_started(&commits.machine)
         } else {
-            return SubmitError::Busy;
-        };
-        SubmitError::Refused { reason }
+            SubmitError::Busy
+        }
     }
 
     /// Returns the size and its limit, if a command or query is too long. `if_unknown` is the limit while the

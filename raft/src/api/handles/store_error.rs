@@ -30,7 +30,9 @@ impl From<SubmitError> for StoreError {
         #[allow(clippy::wildcard_enum_match_arm, reason = "the safe answer for all others")]
         match error {
             SubmitError::NotLeader { .. } => Self::NoLeader,
-            SubmitError::Busy => Self::Busy,
+            SubmitError::Busy | SubmitError::Declined { code: DeclineCode::NotStarted, .. } => {
+                Self::Busy
+            }
             SubmitError::TooLarge { .. } => Self::Refused(Refusal::TooLarge),
             SubmitError::Declined { code: DeclineCode::NoRoom, reason } => Self::OverQuota(reason),
             SubmitError::Declined { code: DeclineCode::NotAllowed, reason } => {

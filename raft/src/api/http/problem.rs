@@ -317,6 +317,7 @@ pub(super) fn submit_problem(error: &SubmitError, forward: bool) -> Problem {
             DeclineCode::Paused => return Problem::new(Kind::Paused, reason.clone()),
             DeclineCode::SequenceReused => Kind::SequenceReused,
             DeclineCode::NoRoom => Kind::OverQuota,
+            DeclineCode::NotStarted => Kind::NotResponding,
             DeclineCode::NotAllowed => Kind::NotAllowed,
         },
         SubmitError::Refused { .. } => Kind::RefusedByMachine,
@@ -361,6 +362,7 @@ mod tests {
         for (name, kind) in [
             ("refusal/no-room", Kind::OverQuota),
             ("refusal/sequence-reused", Kind::SequenceReused),
+            ("refusal/not-started", Kind::NotResponding),
         ] {
             let error = as_received(&SubmitError::Refused { reason: sentence(name).to_owned() });
             assert_eq!(submit_problem(&error, true).kind, kind);
