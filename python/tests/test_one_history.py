@@ -3,7 +3,9 @@
 import contextlib
 import itertools
 import json
+import os
 import shutil
+import signal
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -78,6 +80,19 @@ def files_of(site: Site, s3: Server, kind: str = "") -> list[str]:
     return [it for it in s3.files(site.url.removeprefix("s3://")) if kind in it]
 
 
+@contextlib.contextmanager
+def frozen_state_machine(site: Site) -> Iterator[None]:
+    """It then answers no question, as on a host that has just booted."""
+    lines = site.run("--data=node0", "ps").splitlines()
+    (words,) = (line.split() for line in lines if "state-machine" in line)
+    pid = int(next(word for word in words if word.isdigit()))
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+
 def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Server) -> None:
     old = site.start_archived(0)
     site.run("--data=node0", "call", "pay")
@@ -122,7 +137,8 @@ def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Se
 
     note = site.ask("status", "--check").split("--overrule ")[1].split()[0]
     assert "another note" in site.ask("resume", "--overrule", "typo")
-    assert "Effects are paused" in site.run("--data=node0", "resume", "--overrule", note)
+    with frozen_state_machine(site):
+        assert "Effects are paused" in site.run("--data=node0", "resume", "--overrule", note)
     site.run("--data=node0", "call", "pay")
     assert not (site.folder / "paid").exists()
     site.run("--data=node0", "resume", "--effects")

@@ -17,7 +17,7 @@ use super::error::CliError;
 use super::output::Report;
 use super::own_tables::leader;
 use super::selection::{self, Meant, Selection};
-use super::{effects, later_effects, nodes, own_tables};
+use super::{effects, nodes, own_tables};
 use crate::{Client, Endpoint, NodeStatus};
 
 /// Longest wait for the attempts that have begun before a pause, and for the followers after a rollback.
@@ -155,18 +155,10 @@ impl Stop {
             .await;
         };
 
-        // The successor has begun with the same waiting effects and timers, and may have performed them.
-        let fence = later_effects::lineage(client).await?.fence;
-        let pauses = fence.is_some_and(|fence| fence.id == note.trim())
-            && own_tables::functions(client).await.is_some();
-        if pauses {
-            let pause = Request::Pause { function: None, user: this_user() };
-            own_tables::write::<bool>(client, &pause, client.options().timeout).await?;
-        }
-
         let request = Request::Overrule { note: note.trim().to_owned(), user: this_user() };
         let was_fenced: bool =
             own_tables::write(client, &request, client.options().timeout).await?;
+        let is_paused = state(client).await.is_ok_and(|it| it.pause_of(None).is_some());
         let text = match (was_fenced, note.trim() == GAP) {
             (true, true) => {
                 "Success! This cluster performs effects again. It still stops if it finds the note of a restore"
@@ -174,7 +166,7 @@ impl Stop {
             (true, false) => &format!(
                 "Success! This cluster takes writes again. It lacks all that its successor has done. If that still runs, stop it now: \
                  it stops by itself only within a minute, and only if it archives below the same prefix{}",
-                if pauses { PAUSED_AFTER_OVERRULE } else { "" }
+                if is_paused { PAUSED_AFTER_OVERRULE } else { "" }
             ),
             (false, true) => "Nothing was changed: no effect waits for a look at the bucket",
             (false, false) => "Nothing was changed: no note of a restore stops this cluster",

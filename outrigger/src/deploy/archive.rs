@@ -42,7 +42,7 @@ impl Deployment<'_> {
 
         let host = &mut self.hosts[at];
         let own = host.facts.cluster.clone().unwrap_or_default();
-        let archives = bucket.list(host)?;
+        let (bucket, archives) = bucket.having(&replaces[0], self.given.from.as_deref(), host)?;
         self.unreplaced = takeover::check_late(&archives, &own, replaces, &bucket.access.address)?;
         Ok(())
     }
@@ -54,7 +54,9 @@ impl Deployment<'_> {
         }
         let bucket = self.bucket()?;
         let host = self.hosts.iter_mut().find(|host| host.has_cluster());
-        let (host, Bucket { access, .. }) = host.zip(bucket).context("no host has the bucket")?;
+        let (host, bucket) = host.zip(bucket).context("no host has the bucket")?;
+        let (Bucket { access, .. }, _) =
+            bucket.having(&self.given.replaces[0], self.given.from.as_deref(), host)?;
         let own = host.facts.cluster.clone().unwrap_or_default();
         host.tell(&Request::Replace {
             access,
@@ -128,6 +130,15 @@ impl Bucket {
 
     fn list(&self, host: &mut Host) -> Result<Folders> {
         host.ask(&Request::ListBucket(self.access.clone()))
+    }
+
+    /// Lists the prefix that has this cluster. A cluster that was restored `from` another prefix has its predecessor there.
+    fn having(self, cluster: &str, from: Option<&str>, host: &mut Host) -> Result<(Self, Folders)> {
+        let archives = self.list(host)?;
+        if from.is_none() || archives.0.contains_key(cluster) {
+            return Ok((self, archives));
+        }
+        self.at(from).having(cluster, None, host)
     }
 
     fn is_used_by(&self, host: &Host) -> bool {

@@ -156,7 +156,7 @@ impl Deployment<'_> {
             if !self.given.replaces.is_empty() {
                 let seconds = takeover::longest_wait_ms() / 1000;
                 say(&format!(
-                    "Stopping the old cluster. In case it still runs, this waits up to {seconds} s"
+                    "Stopping the old cluster. In case it still runs, this waits up to {seconds} s for its answer"
                 ));
             }
             host.tell(&Request::NewCluster)?;

@@ -137,8 +137,7 @@ fn remove_files(change: &Change) -> Result<()> {
 
 /// Returns whether the log has the decision.
 async fn write(cluster: &Description, change: &Change, outcome: Outcome) -> bool {
-    let is_refusal = matches!(outcome, Outcome::Refused { .. });
-    let decision = Decision { version: change.new, replaces: change.old, outcome };
+    let decision = Decision { version: change.new, replaces: change.old, outcome: outcome.clone() };
     let is_written = has_level(cluster, change).await
         && ask::<()>(cluster, change, &Request::Decide { decision }).await.is_ok();
 
@@ -146,8 +145,10 @@ async fn write(cluster: &Description, change: &Change, outcome: Outcome) -> bool
     let has_spread = async {
         for node in &change.nodes {
             while let Ok(lineage) = ask_node::<Lineage>(cluster, node, &Request::Lineage).await {
-                let known = lineage.decision_about(change.new).map(|it| &it.outcome);
-                if matches!(known, Some(Outcome::Refused { .. })) == is_refusal {
+                if lineage
+                    .decision_about(change.new)
+                    .is_some_and(|it| acts_like(&it.outcome, &outcome))
+                {
                     break;
                 }
                 tokio::time::sleep(super::INTERVAL).await;
@@ -159,6 +160,16 @@ async fn write(cluster: &Description, change: &Change, outcome: Outcome) -> bool
         _ = tokio::time::timeout(ANSWER_LIMIT, has_spread).await;
     }
     is_written
+}
+
+/// The log keeps only the beginning of a reason.
+fn acts_like(known: &Outcome, written: &Outcome) -> bool {
+    match (known, written) {
+        (Outcome::Refused { until: one, .. }, Outcome::Refused { until: other, .. }) => {
+            one == other
+        }
+        _ => known == written,
+    }
 }
 
 async fn has_level(cluster: &Description, change: &Change) -> bool {

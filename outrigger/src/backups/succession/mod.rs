@@ -25,6 +25,8 @@ pub(crate) mod prefix;
 #[cfg(test)]
 mod simulation;
 pub(crate) mod takeover;
+#[cfg(test)]
+mod takeover_tests;
 
 use std::path::Path;
 

@@ -9,7 +9,7 @@ use protocol::tables::lineage::Succession;
 use raft::pipeline::digest_entries::GAP_MS;
 use serde::{Deserialize, Serialize};
 
-use super::folders::{Folder, Folders};
+use super::folders::Folders;
 use super::prefix::{LOOK_INTERVAL_MS, Prefix};
 
 /// An archive that has ended so recently may be that of a cluster that takes writes.
@@ -119,15 +119,16 @@ impl<'a> Takeover<'a> {
 
         let (mut has_grown, mut reports) = (false, Vec::new());
         for (place, fenced) in self.places.iter().zip(&fenced) {
-            let progress = place.wait_until_stopped(fenced)?;
+            let awaited: Vec<_> = place.earlier_note().into_iter().chain(&fenced.notes).collect();
+            let progress = place.wait_until_stopped(&awaited, fenced)?;
             let now = Folders::below(place.prefix)?;
             for note in &fenced.notes {
                 place.prefix.confirm(note)?;
             }
             now.to_replace(&self.successor, &[], &place.prefix.place())?;
             place.check_is_newest(&now, self.until)?;
-            for (cluster, progress) in place.ended.iter().zip(progress) {
-                reports.push(self.report(cluster, progress, &now)?);
+            for (note, progress) in awaited.iter().zip(progress) {
+                reports.push(self.report(&note.cluster, progress, place.end_of_source(&now))?);
             }
             has_grown |= place.source.is_some_and(|id| place.has_grown(id, &now));
         }
@@ -143,26 +144,23 @@ impl<'a> Takeover<'a> {
         Ok(data)
     }
 
-    /// Returns what has become of an old cluster. Fails if the restore would lose what that is about to upload.
-    fn report(&self, cluster: &str, progress: Progress, folders: &Folders) -> Result<String> {
-        let end = folders.0.get(cluster).and_then(Folder::end).unwrap_or_default().index;
-        Ok(match progress {
-            Progress::Stopped => {
-                format!(
-                    "The cluster {cluster} has stopped, and its archive has all that it has acknowledged."
-                )
-            }
-            Progress::Silent => format!(
-                "The cluster {cluster} has not confirmed its stop. If it starts again, it finds its note before it acts."
+    /// Returns what has become of an old cluster. Fails if the restore reads an archive up to its `end`, and more is about to come.
+    fn report(&self, cluster: &str, progress: Progress, end: Option<u64>) -> Result<String> {
+        let unfinished = format!(
+            "the cluster {cluster} has stopped, but its archive lacks its last writes, or one of its effects still runs"
+        );
+        Ok(match (progress, end.filter(|_| self.until != Until::Moment)) {
+            (Progress::Stopped, _) => format!(
+                "The cluster {cluster} has stopped, and its archive has all that it has acknowledged."
             ),
-            Progress::Stopping if self.until == Until::Moment => {
-                format!(
-                    "warning: the cluster {cluster} has stopped, but its archive lacks its last entries."
-                )
+            (Progress::Silent, _) => format!(
+                "The cluster {cluster} has not confirmed its stop. If it starts again, it looks for its note before it performs an effect."
+            ),
+            (Progress::Stopping, None) => {
+                format!("warning: {unfinished}. Stop its hosts before you resume effects.")
             }
-            Progress::Stopping => bail!(
-                "the cluster {cluster} has stopped, but its archive lacks its last writes, or one of its effects still runs. \
-                 Keep its hosts running: their `outrigger status` says why. To give those writes up, add --until {end}"
+            (Progress::Stopping, Some(end)) => bail!(
+                "{unfinished}. Keep its hosts running: their `outrigger status` says why. To give those writes up, add --until {end}"
             ),
         })
     }
@@ -248,6 +246,16 @@ impl<'a> Place<'a> {
         Ok(())
     }
 
+    /// Returns the note that another restore has left for the source. That restore may have failed because the source still uploads.
+    fn earlier_note(&self) -> Option<&Succession> {
+        let source = self.source.filter(|id| self.ended.iter().all(|ended| ended != id))?;
+        self.listed.0.get(source)?.note.as_ref()
+    }
+
+    fn end_of_source(&self, now: &Folders) -> Option<u64> {
+        Some(now.0.get(self.source?)?.end()?.index)
+    }
+
     fn has_grown(&self, cluster: &str, now: &Folders) -> bool {
         let files = |folders: &Folders| folders.0.get(cluster).map(|folder| folder.files.clone());
         files(now) != files(&self.listed)
@@ -278,7 +286,7 @@ impl<'a> Place<'a> {
     }
 
     /// Only time in which the bucket answers counts, because the old cluster cannot look at another. So an error ends this attempt.
-    fn wait_until_stopped(&self, fenced: &Fenced) -> Result<Vec<Progress>> {
+    fn wait_until_stopped(&self, notes: &[&Succession], fenced: &Fenced) -> Result<Vec<Progress>> {
         let passed_ms = self.prefix.steady_ms().saturating_sub(fenced.at_ms);
         let left_ms = longest_wait_ms().saturating_sub(passed_ms).max(SLACK_MS);
         self.prefix.say(&format!(
@@ -294,7 +302,7 @@ impl<'a> Place<'a> {
         while waited_ms < limit_ms(&all) {
             self.prefix.pause(POLL_MS);
             waited_ms += POLL_MS;
-            all = fenced.notes.iter().map(|note| self.progress(note)).collect::<Result<_>>()?;
+            all = notes.iter().map(|note| self.progress(note)).collect::<Result<_>>()?;
             // Without conditional writes, another restore needs the whole time to show itself.
             if fenced.is_exclusive && all.iter().all(|it| *it == Progress::Stopped) {
                 break;

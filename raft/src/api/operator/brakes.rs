@@ -27,7 +27,7 @@ use crate::command::{Command, Kind, Tagged};
 use crate::consensus::NodeId;
 use crate::pipeline::ask;
 use crate::pipeline::digest_entries::EntriesEvent;
-use crate::pipeline::machine_link::{RaftIdentity, versions};
+use crate::pipeline::machine_link::{KnownMachine, RaftIdentity, versions};
 use serde_json::{Value, json};
 
 const INTERVAL: Duration = Duration::from_millis(5);
@@ -71,13 +71,7 @@ impl Repair<'_> {
             Request::NoteSuccessor { note, began_ms } => {
                 json!(lineage::note_look(&server.shared, began_ms, note).await?)
             }
-            Request::Overrule { note, user } => {
-                json!(
-                    lineage::Writing { server, due: self.due }
-                        .overrule(&note, &self.named(&user))
-                        .await?
-                )
-            }
+            Request::Overrule { note, user } => json!(self.overrule(&note, &user).await?),
             Request::NoteCommit { version, commit } => {
                 json!(
                     lineage::Writing { server, due: self.due }
@@ -160,6 +154,20 @@ impl Repair<'_> {
         }
         let edit = Edit::Pause { function: function.clone(), user: self.named(user) };
         self.commit(&edit, |it| it.pause_of(function.as_deref()).is_some()).await.map(|()| true)
+    }
+
+    /// Pauses effects before the fence ends. The successor has begun with the same waiting effects, and may have performed them.
+    async fn overrule(&self, note: &str, user: &str) -> Result<bool, CallError> {
+        let Self { server, due } = *self;
+        let lineage = lineage::known(&server.shared).await?;
+        if lineage.fence.as_ref().is_some_and(|fence| fence.id == note) {
+            let KnownMachine { name, can, .. } = server.shared.machine.borrow().clone();
+            name.ok_or(Unbraked::NotStarted)?;
+            if can.has_tables {
+                self.pause(None, user).await?;
+            }
+        }
+        lineage::Writing { server, due }.overrule(note, &self.named(user)).await
     }
 
     /// Returns whether there was a pause.

@@ -121,6 +121,10 @@ pub(crate) enum Unbraked {
         "the cluster does not remember that version {0} has run, and a rollback makes no dry run. If it has run, add --force"
     )]
     Unknown(Version),
+    #[error(
+        "the leader's state machine has not started, so its effects cannot be paused. Nothing was changed. Try again when it runs"
+    )]
+    NotStarted,
     #[error("the nodes keep no versions of the program")]
     NoVersions,
     #[error("no majority of the voters can start version {0}, so nothing was changed.\n{1}")]
