@@ -137,6 +137,11 @@ def test_replaced_cluster_stops_until_an_admin_overrules_that(site: Site, s3: Se
 
     note = site.ask("status", "--check").split("--overrule ")[1].split()[0]
     assert "another note" in site.ask("resume", "--overrule", "typo")
+    # Found by the simulation: a restore has trusted a fence whose end the bucket did not know yet.
+    s3.fault = lambda method, _: "AccessDenied" if method == "PUT" else None
+    assert "stays stopped" in site.ask("resume", "--overrule", note)
+    s3.fault = lambda *_: None
+    site.run("--data=node0", "resume", "--effects")
     with frozen_state_machine(site):
         assert "Effects are paused" in site.run("--data=node0", "resume", "--overrule", note)
     site.run("--data=node0", "call", "pay")

@@ -214,6 +214,7 @@ const CALLS: &[(&str, Reach)] = &[
     (r#""note-user", "user": "u", "what": "w""#, Admin),
     (r#""lineage""#, ReadAll),
     (r#""note-successor", "note": null"#, Admin),
+    (r#""note-reversal""#, Admin),
     (r#""overrule", "note": "n", "user": "u""#, Admin),
     (r#""note-commit", "version": 1, "commit": {"id": "a", "author": "u", "has_changes": false}"#, Admin),
     (r#""note-host", "warning": null"#, Admin),

@@ -115,6 +115,8 @@ pub enum Request {
         #[serde(default)]
         began_ms: Option<u64>,
     },
+    /// An archiver has left the successor a note in turn, for which an `Overrule` waits. Returns what `Lineage` returns.
+    NoteReversal,
     /// Lets the cluster go on in spite of this note, or of a [gap](crate::tables::lineage::GAP). Returns whether that has stopped it.
     Overrule { note: String, user: String },
     /// Writes into the log where a version has come from, unless the log says so already.

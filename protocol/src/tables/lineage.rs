@@ -61,6 +61,10 @@ pub struct FenceStatus {
     pub needs_look: bool,
     /// Behind the fence, once no effect runs: the entry up to which the log has all that the cluster has done.
     pub settled_at: Option<u64>,
+    /// Whether the node has an archiver of its own, which looks for notes while the node leads.
+    pub has_archiver: bool,
+    /// Whether an admin waits to overrule the fence, so that the successor needs a note in turn.
+    pub needs_reversal: bool,
 }
 
 /// The note of a restore.

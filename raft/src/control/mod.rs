@@ -163,6 +163,9 @@ impl Controllers {
             now_ms: Some(view.clock.steady_ms()),
             needs_look: view.leads() && self.fence.needs_look(view.lineage()),
             settled_at: is_settled.then_some(last.0),
+            has_archiver: self.fence.has_archiver,
+            // The call of that admin knows it.
+            needs_reversal: false,
         }
     }
 

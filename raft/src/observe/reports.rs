@@ -89,6 +89,8 @@ pub struct Reports {
     pub(crate) backups: watch::Sender<Schedules>,
     /// The first entry that the archiver of this node has not fetched. 0 before it has asked.
     pub(crate) archiver_lacks: AtomicU64,
+    /// The archiver has left the successor a note in turn. Each receiver is an overrule that waits for that.
+    pub(crate) reversals: watch::Sender<()>,
     /// What the supervisor has said about this machine.
     pub(crate) host_warning: watch::Sender<Option<String>>,
     pub(crate) room: watch::Sender<RoomReport>,

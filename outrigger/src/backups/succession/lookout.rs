@@ -82,8 +82,16 @@ impl Lookout {
             self.look_at_ms = began_ms + *LOOK_INTERVAL_MS;
         }
 
+        if status.needs_reversal && self.is_of_node {
+            self.stop_successor(prefix)?;
+            let Some(answer) = ask(&Request::NoteReversal) else { return Ok(()) };
+            status = answer;
+        }
         if self.note.as_ref().is_some_and(|note| status.lineage.is_overruled(note)) {
-            self.take_back(prefix)?;
+            // An overrule does not wait for an archiver that belongs to no node.
+            self.stop_successor(prefix)?;
+            let removed = prefix.remove(&self.cluster, NOTE);
+            removed.map_err(|error| anyhow!("cannot delete the overruled note: {error}"))?;
             self.note = None;
         }
         let fence = status.lineage.fence.as_ref();
@@ -91,8 +99,8 @@ impl Lookout {
         self.show(prefix, &status)
     }
 
-    /// An admin has overruled the note. The successor stops in turn, also one that is off now and comes back, so one cluster stays live.
-    fn take_back(&self, prefix: &dyn Prefix) -> Result<()> {
+    /// For an overrule: the successor stops in turn, also one that is off now and comes back, so one cluster stays live.
+    fn stop_successor(&self, prefix: &dyn Prefix) -> Result<()> {
         let folders = Folders::below(prefix)?;
         if let Some(heir) = folders.successors_of(&self.cluster).last()
             && let Some(folder) = folders.0.get(heir).filter(|folder| folder.note.is_none())
@@ -100,11 +108,9 @@ impl Lookout {
             let note = prefix.new_note(heir, &self.cluster, "an admin");
             prefix.claim(&Succession { is_reversal: true, ..note }, &folder.files)?;
             prefix
-                .say(&format!("This cluster goes on, so the cluster {heir} has got a note in turn. That stops it if it archives below this prefix."));
+                .say(&format!("This cluster is to go on, so the cluster {heir} has got a note in turn. That stops it if it archives below this prefix."));
         }
-        prefix
-            .remove(&self.cluster, NOTE)
-            .map_err(|error| anyhow!("cannot delete the overruled note: {error}"))
+        Ok(())
     }
 
     /// Tells a restore, and the other clusters below the prefix, whether this one has stopped.

@@ -71,6 +71,7 @@ impl Repair<'_> {
             Request::NoteSuccessor { note, began_ms } => {
                 json!(lineage::note_look(&server.shared, began_ms, note).await?)
             }
+            Request::NoteReversal => json!(lineage::note_reversal(&server.shared).await?),
             Request::Overrule { note, user } => json!(self.overrule(&note, &user).await?),
             Request::NoteCommit { version, commit } => {
                 json!(

@@ -125,6 +125,11 @@ pub(crate) enum Unbraked {
         "the leader's state machine has not started, so its effects cannot be paused. Nothing was changed. Try again when it runs"
     )]
     NotStarted,
+    #[error(
+        "the bucket has not taken the note that stops the successor, so this cluster stays stopped. Try again when the bucket works. \
+         If that bucket is gone for good, restart the nodes without the setting `archive` first"
+    )]
+    NoReversal,
     #[error("the nodes keep no versions of the program")]
     NoVersions,
     #[error("no majority of the voters can start version {0}, so nothing was changed.\n{1}")]

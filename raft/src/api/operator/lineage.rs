@@ -7,9 +7,10 @@ use protocol::client::operation::OperationError;
 use protocol::machine::decisions::{Decision, MAX_REASON_BYTES, Outcome};
 use protocol::machine::versions::Version;
 use protocol::tables::lineage::{Change, Commit, FenceStatus, GAP, Lineage, Succession, safe};
+use tokio::time::timeout_at;
 
 use super::OperatorServer;
-use super::error::CallError;
+use super::error::{CallError, Unbraked};
 use crate::api::calls::ClientServer;
 use crate::api::handles::Handles;
 use crate::command::Tagged;
@@ -21,7 +22,15 @@ pub(super) async fn known(node: &Handles) -> Result<Arc<Lineage>, CallError> {
 }
 
 pub(super) async fn fence_status(node: &Handles) -> Result<Box<FenceStatus>, CallError> {
-    ask(&node.inbox, EntriesEvent::FenceStatus).await.ok_or(CallError::Stopping)
+    let mut status =
+        ask(&node.inbox, EntriesEvent::FenceStatus).await.ok_or(CallError::Stopping)?;
+    status.needs_reversal = !node.reports.reversals.is_closed();
+    Ok(status)
+}
+
+pub(super) async fn note_reversal(node: &Handles) -> Result<Box<FenceStatus>, CallError> {
+    node.reports.reversals.send_replace(());
+    fence_status(node).await
 }
 
 /// The leader itself writes the entry, so that it tries until that works.
@@ -52,11 +61,14 @@ impl Writing<'_> {
     /// Returns whether this note has stopped the cluster.
     pub(super) async fn overrule(self, note: &str, user: &str) -> Result<bool, CallError> {
         let server = self.server;
-        let lineage = known(&server.shared).await?;
-        match &lineage.fence {
+        let status = fence_status(&server.shared).await?;
+        match &status.lineage.fence {
             None if note == GAP => self.overrule_gap(user).await,
             None => Ok(false),
             Some(fence) if fence.id == note => {
+                if status.has_archiver {
+                    self.await_reversal().await?;
+                }
                 let change = Change::Overrule { note: fence.id.clone(), user: safe(user) };
                 tracing::warn!(client = server.who(), "{change}");
                 self.write(change).await.map(|()| true)
@@ -68,12 +80,23 @@ impl Writing<'_> {
         }
     }
 
+    /// The bucket must know of an overrule before the log does. Otherwise a later restore would trust a fence that has ended.
+    async fn await_reversal(self) -> Result<(), CallError> {
+        self.check_leads()?;
+        let mut reversals = self.server.shared.reports.reversals.subscribe();
+        let reversed = timeout_at(self.due.into(), reversals.changed()).await;
+        reversed.map(drop).map_err(|_elapsed| Unbraked::NoReversal.into())
+    }
+
+    fn check_leads(self) -> Result<(), CallError> {
+        let leader = *self.server.shared.leader.borrow();
+        let leads = leader == Some(self.server.shared.node.id);
+        if leads { Ok(()) } else { Err(self.server.not_leader(leader).into()) }
+    }
+
     async fn overrule_gap(self, user: &str) -> Result<bool, CallError> {
         let server = self.server;
-        let leader = *server.shared.leader.borrow();
-        if leader != Some(server.shared.node.id) {
-            return Err(server.not_leader(leader).into());
-        }
+        self.check_leads()?;
 
         let answer = ask(&server.shared.inbox, EntriesEvent::OverruleGap).await;
         let has_waited = answer.ok_or(CallError::Stopping)?;

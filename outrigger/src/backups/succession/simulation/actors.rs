@@ -104,10 +104,6 @@ impl Simulation {
         killed.for_each(Thread::end);
     }
 
-    pub(super) fn has_restore(&self) -> bool {
-        self.threads.iter().any(|thread| matches!(thread.role, Role::Restore(_)))
-    }
-
     pub(super) fn run_for(&mut self, ms: u64) {
         for _ in 0..ms / STEP_MS {
             let (now_ms, leaders) = self.with(|world| (world.step(), world.leaders()));

@@ -155,7 +155,7 @@ fn draw_fault(simulation: &mut Simulation) {
             start_restore(simulation, Flags::OfOld, 1);
         }
         5 => simulation.kill_restore(directory),
-        6 if !simulation.has_restore() => simulation.with(World::overrule),
+        6 => simulation.with(World::overrule),
         7 | 8 => simulation.with(World::take_bucket_down),
         _ => simulation.with(World::fail_nodes),
     }
@@ -176,6 +176,11 @@ fn run(seed: u64) -> BTreeMap<&'static str, u64> {
     // A restore that has failed halfway leaves no cluster that works. An operator who follows the refusals gets one.
     if simulation.with(|world| world.working().is_empty()) {
         start_restore(&mut simulation, Flags::Advised, 0);
+        simulation.run_for(HEALING_MS);
+    }
+    // After half an overrule, each cluster has a note, and the admin must repeat it.
+    if simulation.with(|world| world.working().is_empty()) {
+        simulation.with(World::overrule);
         simulation.run_for(HEALING_MS);
     }
     simulation.with(|world| {

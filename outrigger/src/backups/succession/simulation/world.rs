@@ -18,6 +18,7 @@ pub(super) const OLD: &str = "000000000000000000000000000000aa";
 const UPLOAD_MS: u64 = 2_000;
 /// A write must survive if the bucket was up for this long before it, and both the bucket and a leader for this long after it.
 const FAIR_MS: u64 = 7_000;
+const CALL_MS: u64 = 10_000;
 /// A new balance is due at this interval.
 const BALANCE_MS: u64 = 5_000;
 
@@ -78,6 +79,8 @@ pub(super) struct World {
     pub(super) archives: BTreeMap<String, (Vec<Entry>, u64)>,
     pub(super) ignores_conditions: bool,
     bucket_up_at_ms: u64,
+    /// The call of an overrule waits for its reversal until then.
+    admin_waits_until_ms: u64,
 
     /// The id that a restore has left in each directory.
     pub(super) directories: [Option<String>; 2],
@@ -183,6 +186,7 @@ impl World {
             archives: BTreeMap::new(),
             ignores_conditions: rng.random_ratio(1, 4),
             bucket_up_at_ms: 0,
+            admin_waits_until_ms: 0,
             directories: [None, None],
             has_asked_to_replace: false,
             bank: BTreeSet::new(),
@@ -230,6 +234,11 @@ impl World {
 
     /// What a leader answers its archiver.
     pub(super) fn answer(&mut self, process: Process, request: &Request) -> FenceStatus {
+        let needs_reversal = process.cluster == 0 && self.now_ms < self.admin_waits_until_ms;
+        if needs_reversal && matches!(request, Request::NoteReversal) {
+            self.commit_overrule();
+        }
+
         let Cluster { nodes, lineage, running, log, .. } = &mut self.clusters[process.cluster];
         let (_, fence) = nodes[process.node].process.as_mut().unwrap();
         if let Request::NoteSuccessor { note, began_ms } = request {
@@ -241,6 +250,8 @@ impl World {
             now_ms: Some(self.now_ms - process.started_at_ms),
             needs_look: fence.needs_look(lineage),
             settled_at: is_settled.then_some(log.len() as u64),
+            has_archiver: true,
+            needs_reversal,
         }
     }
 
@@ -345,9 +356,13 @@ impl World {
     pub(super) fn begin_successor(&mut self, id: String, log: Vec<Entry>) {
         self.trace(&format!("cluster {} begins, as {id}", self.clusters.len()));
         self.count("successors");
+        // An overrule can overtake its start.
+        let is_live = !self.notes.contains_key(&(id.clone(), NOTE.to_owned()));
         self.clusters.push(Cluster::new(id, log, *[1, 3].choose(&mut self.rng).unwrap()));
-        self.live = self.clusters.len() - 1;
-        self.check_nothing_is_lost();
+        if is_live {
+            self.live = self.clusters.len() - 1;
+            self.check_nothing_is_lost();
+        }
     }
 
     fn give_up_the_others(&mut self) {
@@ -362,8 +377,17 @@ impl World {
         assert_eq!(lost, None, "{}", self.failure("an acknowledged write is lost"));
     }
 
-    /// An admin lets the old cluster go on, and has switched its successors off. They come back when it has deleted its note.
+    /// An admin asks the old cluster to go on.
     pub(super) fn overrule(&mut self) {
+        if self.clusters[0].lineage.fence.is_some() {
+            self.admin_waits_until_ms = self.now_ms + CALL_MS;
+            self.trace("an admin wants to overrule the note of cluster 0");
+        }
+    }
+
+    /// It fails without a leader. The admin has switched the successors off, and they come back when the old cluster has deleted its note.
+    fn commit_overrule(&mut self) {
+        self.admin_waits_until_ms = 0;
         let old = &mut self.clusters[0];
         let Some(note) = old.lineage.fence.as_ref().filter(|_| old.led_at_ms == self.now_ms) else {
             return;
