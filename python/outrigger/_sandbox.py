@@ -10,7 +10,8 @@ import shutil
 import subprocess
 import sysconfig
 import tempfile
-from collections.abc import Callable
+import threading
+from collections.abc import AsyncGenerator, Callable
 from datetime import datetime, timedelta, timezone
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
@@ -18,7 +19,7 @@ import msgspec
 
 from ._base.effect import Effect
 from ._base.errors import _text_of
-from ._client.app_clients import Caller
+from ._client.app_clients import AsyncAppClient, Caller
 from ._functions.refusals import refusal
 from ._functions.transaction import EPOCH, MILLISECOND, Reader, Transaction, Workflow
 from ._program.app import App
@@ -76,6 +77,7 @@ class Sandbox(Caller):
         if not (command := shutil.which("outrigger", path=path)):
             raise FileNotFoundError("the command outrigger is not on the PATH")
         self._app, self._last, self._speller = app, dict[str, Any](), Speller()
+        self._turn = threading.RLock()  # A web framework runs handlers in several threads.
         self._directory = tempfile.TemporaryDirectory()
         variables = os.environ | {"STARTED_WITH_OUTRIGGER_MIGRATED_TABLES": _migrated_tables()}
         # It ends with its input. Ctrl-C in a debugger must not end it.
@@ -110,6 +112,18 @@ class Sandbox(Caller):
         ```
         """
         return self._invoke(True, query, args, kwargs)  # type: ignore[no-any-return]
+
+    def async_client(self) -> AsyncAppClient:
+        """Returns a stand-in for an `AsyncAppClient`. Its `watch` ends after the present result, and so does a stream that sends it.
+
+        ```python
+        import asyncio
+
+        asyncio.run(cinema.async_client().call(book, 8, "bob"))
+        assert cinema.query(guest_of, 8) == "bob"
+        ```
+        """
+        return _AsyncClient(self)
 
     def sql(self, statement: str, *values: object) -> list[tuple[Any, ...]]:
         """Reads, as `outrigger sql` does.
@@ -247,11 +261,12 @@ class Sandbox(Caller):
 
     def _exchange(self, is_query: bool, text: str, scope: dict[str, Any]) -> str:
         command = {"signed": [text, self.caller]} if self.caller else {"submit": text}
-        self._order(**{"query": text} if is_query else command)
-        if "refused" in self._last:
-            code = self._last.get("code", "refused-by-machine")  # Release 0.1.22 gives no code.
-            raise refusal(code, self._last["refused"].replace(_FOR_OPERATORS, _FOR_TESTS), scope)
-        return str(self._last["value"])
+        with self._turn:
+            self._order(**{"query": text} if is_query else command)
+            if "refused" in self._last:
+                code = self._last.get("code", "refused-by-machine")  # Release 0.1.22 gives no code.
+                raise refusal(code, self._last["refused"].replace(_FOR_OPERATORS, _FOR_TESTS), scope)
+            return str(self._last["value"])
 
     def _order(self, new_app: App | None = None, /, **order: Any) -> None:
         def report(error: Exception, _: Request) -> str:
@@ -276,3 +291,18 @@ class Sandbox(Caller):
             self._last.update(done)
         if raised or problems:
             raise raised[0] if raised else RuntimeError(problems[0])
+
+
+class _AsyncClient(AsyncAppClient):
+    def __init__(self, sandbox: Sandbox) -> None:  # pyright: ignore[reportMissingSuperCall] (It has no nodes.)
+        self._sandbox = sandbox
+
+    async def watch(self, query: Callable[Concatenate[Reader, P], T], /,
+                    *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[T, None]:
+        yield await self.query(query, *args, **kwargs)
+
+    def close(self) -> None:
+        """The test closes the sandbox."""
+
+    async def _exchange_async(self, is_query: bool, text: str, scope: dict[str, Any]) -> str:
+        return self._sandbox._exchange(is_query, text, scope)

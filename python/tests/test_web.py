@@ -10,11 +10,13 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
 import pytest
-from fastapi import FastAPI
+from fastapi import FastAPI, WebSocket
 from outrigger._functions.refusals import named_refusal, refusal
 from outrigger.fastapi import add_error_handlers
 from support.pages import blocks
@@ -55,6 +57,11 @@ def user_of(db: Reader, digest: str) -> str | None:
 @app.command
 def paid(tx: Transaction, event: str, order: int) -> None:
     tx.execute("INSERT OR IGNORE INTO payments VALUES (?, ?)", event, order)
+
+
+@app.query
+def total(_db: Reader, quantity: Decimal) -> Decimal:
+    return quantity * Decimal("19.99")
 
 
 def post(api: FastAPI, path: str, body: str = "", **headers: str) -> tuple[int, str]:
@@ -109,6 +116,54 @@ def test_error_gets_its_status_and_only_a_refusal_its_text(
     assert (found, "why" in answer, "why" in caplog.text) == (status, status < 500, status >= 500)
 
 
+@pytest.mark.parametrize(
+    ("error", "code"),
+    [
+        (Refused("é" * 99), 1008),
+        (outrigger.QueryFailed("why"), 1011),
+        (outrigger.Unknown(""), 1013),
+    ],
+)
+def test_error_closes_a_websocket(error: Exception, code: int) -> None:
+    api, sent = FastAPI(), list[Any]()
+    add_error_handlers(api)
+
+    @api.websocket("/")
+    async def fails(socket: WebSocket) -> None:
+        await socket.accept()
+        raise error
+
+    async def receive() -> dict[str, Any]:
+        return {"type": "websocket.connect"}
+
+    async def send(message: Any) -> None:
+        sent.append(message)
+
+    scope = {"type": "websocket", "path": "/", "query_string": b"", "headers": []}
+    asyncio.run(api(scope, receive, send))
+    assert (sent[-1]["type"], sent[-1]["code"]) == ("websocket.close", code)
+    assert len(sent[-1]["reason"].encode()) <= 123 and "why" not in sent[-1]["reason"]
+
+
+def test_huge_exponent_is_the_mistake_of_the_visitor() -> None:
+    with Sandbox(app) as sandbox:
+        assert sandbox.query(total, Decimal("1e3")) == 19_990
+        with pytest.raises(outrigger.InvalidArguments, match="more than 25000 digits"):
+            sandbox.query(total, Decimal("1e999999"))
+
+
+def test_sandbox_serves_async_handlers_beside_those_in_threads() -> None:
+    async def handle(number: int) -> list[str | None]:
+        live = sandbox.async_client()
+        for _ in range(2):
+            await live.with_key(f"{number}").call(open_session, f"user {number}", f"{number}")
+        return [name async for name in live.watch(user_of, f"{number}")]
+
+    with Sandbox(app) as sandbox, ThreadPoolExecutor(8) as threads:
+        found = threads.map(lambda number: asyncio.run(handle(number)), range(40))
+        assert [*found] == [[f"user {number}"] for number in range(40)]
+
+
 EXAMPLE_HEAD = """
 import hashlib, hmac, json, os, secrets
 from typing import Annotated
@@ -119,11 +174,7 @@ class Login(BaseModel):
     name: str
     password: str
 
-class Live:
-    async def call(self, *arguments):
-        return client.call(*arguments)
-
-api, live = FastAPI(), Live()
+api, live = FastAPI(), client.async_client()
 """
 EXAMPLE_END = """
 @api.post("/me")
@@ -159,7 +210,7 @@ def test_site_of_init_passes_its_tests(tmp_path: Path) -> None:
     subprocess.run(["outrigger", "init", "--web", tmp_path], check=True)
     test = [sys.executable, "-m", "unittest"]
     said = subprocess.run(test, cwd=tmp_path, stderr=subprocess.PIPE, text=True, check=False)
-    assert (said.returncode, "Ran 4 tests" in said.stderr) == (0, True), said.stderr
+    assert (said.returncode, "Ran 5 tests" in said.stderr) == (0, True), said.stderr
 
 
 @contextlib.contextmanager
@@ -199,6 +250,25 @@ def test_client_without_endpoints_takes_the_variables_and_reads_its_token_again(
                 answer = client.query(user_of, "")
                 assert (asyncio.run(answer) if kind is AsyncAppClient else answer) is None
     assert seen == ["Bearer old", "Bearer new", None]
+
+
+@pytest.mark.parametrize("kind", [AppClient, AsyncAppClient])
+def test_client_quotes_the_path_of_a_proxy_and_passes_over_its_hints(kind: Any) -> None:
+    class Proxy(http.server.BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            self.rfile.read(int(self.headers["Content-Length"]))
+            body = json.dumps(self.path.partition("/v1/")[0]).encode()
+            self.wfile.write(b"HTTP/1.1 102 Processing\r\n\r\n")
+            self.wfile.write(b"HTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\n")
+            head = f"HTTP/1.1 200 OK\r\nOutrigger-Index: 7\r\nContent-Length: {len(body)}\r\n\r\n"
+            self.wfile.write(head.encode() + body)
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Proxy) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+        with contextlib.closing(kind(f"http://127.0.0.1:{server.server_port}/é b%2F")) as client:
+            answer = client.query(user_of, "")
+            assert (asyncio.run(answer) if kind is AsyncAppClient else answer) == "/%C3%A9%20b%2F"
+        server.shutdown()
 
 
 def test_wrong_file_is_named_at_once(tmp_path: Path) -> None:

@@ -168,6 +168,12 @@ long_web_service() {
   scenario web_service --idle-s 45 && counted "10000 commands"
 }
 
+long_proxies() {
+  install_nginx && install_caddy
+  lacks nginx proxies || lacks caddy proxies || lacks chromium proxies || lacks "${NEW_NODE:-NEW_NODE}/node" proxies && return
+  unpack_from_debian debian-caddy caddy && OLD_CADDY=$(realpath "$target")/debian-caddy/usr/bin/caddy scenario proxies
+}
+
 long_alerts() {
   lacks prometheus alerts || lacks promtool alerts || scenario alerts
 }

@@ -142,7 +142,7 @@ class Site:
         self.notes = itertools.count()
 
     def start_caddy(self) -> None:
-        manual = (REPOSITORY / "docs/write/web.md").read_text()
+        manual = (REPOSITORY / "docs/operate/proxy.md").read_text()
         (text,) = re.findall(r"```caddyfile\n(.*?)```", manual, re.DOTALL)
         text = text.replace("shop.example.com", f"localhost:{self.load.port}")
         for number, host in enumerate(self.hosts, 1):

@@ -17,6 +17,7 @@ module.exports = {
   http: load('node:http', () => require('node:http')),
   https: load('node:https', () => require('node:https')),
   Module: load('node:module', () => require('node:module')),
+  net: load('node:net', () => require('node:net')),
   os: load('node:os', () => require('node:os')),
   path: load('node:path', () => require('node:path')),
   timers: load('node:timers/promises', () => require('node:timers/promises')),

@@ -41,7 +41,10 @@ function webHandler(client, options) {
     throw new TypeError('trusted must have a function for each argument: { user: (request) => … }');
 
   const handles = functions.map((it) => Handle.expect(it, 'command', 'query'));
-  for (const { name, options } of handles) {
+  for (const { name, options, run } of handles) {
+    // With a check, the arguments that it takes may all be trusted ones. Then only a request can tell.
+    if (!options.args && run.length > 1 && !Object.keys(trusted).length)
+      throw new TypeError(withoutValidator(name));
     const unchecked = [options.trusted ?? []].flat().find((it) => !Object.hasOwn(trusted, it));
     if (unchecked)
       throw new TypeError(
@@ -63,6 +66,8 @@ function webHandler(client, options) {
     const given = await argumentsOf(request, url, handle);
     const forged = Object.keys(trusted).find((name) => Object.hasOwn(given, name));
     if (forged) throw new BadRequest(403, `only the server can give the argument ${forged}`);
+    if (!handle.options.args && Object.keys(given).length)
+      throw new BadRequest(400, withoutValidator(handle.name));
     const own = await runChecks(trusted, request);
     const args = { ...given, ...own };
 
@@ -83,17 +88,25 @@ function webHandler(client, options) {
   return (request) => answer(request).catch(answerTo);
 }
 
+/** Types are gone at run time, and in SQL the text "-500" is greater than 0. @param {string} name */
+function withoutValidator(name) {
+  return `${name} can take no arguments from browsers, because nothing checks them: give it a validator as { args: … }`;
+}
+
 /** A page of another site must not act with the cookies of its visitor. @param {Request} request @param {URL} url */
 function checkOrigin({ headers }, url) {
   const site = headers.get('Sec-Fetch-Site');
   const origin = headers.get('Origin');
   const host = headers.get('Host') ?? url.host;
+  const refusal = 'the request comes from a page of another origin';
 
   // Browsers send the first header only over HTTPS. Without both, no page has written the request.
-  const isOwn = site
-    ? ['same-origin', 'none'].includes(site)
-    : !origin || origin.replace(/^https?:\/\//, '') === host;
-  if (!isOwn) throw new BadRequest(403, 'the request comes from a page of another origin');
+  if (site && !['same-origin', 'none'].includes(site)) throw new BadRequest(403, refusal);
+  if (!site && origin && origin.replace(/^https?:\/\//, '') !== host)
+    throw new BadRequest(
+      403,
+      `${refusal}. If it is your own page, let the proxy pass the header Host on`,
+    );
 }
 
 /** @param {Request} request @param {URL} url @param {Handle} handle @returns {Promise<object>} */
@@ -124,6 +137,9 @@ async function bodyOf({ headers, body }) {
   if (!/^application\/json\s*(;|$)/i.test(headers.get('Content-Type') ?? ''))
     throw new BadRequest(415, 'send the header Content-Type: application/json');
 
+  const tooLarge = new BadRequest(413, 'the body has more than 1 MiB');
+  if (Number(headers.get('Content-Length')) > MAX_BODY_BYTES) throw tooLarge;
+
   const pieces = [];
   let bytes = 0;
   try {
@@ -135,7 +151,7 @@ async function bodyOf({ headers, body }) {
   } catch {
     throw new BadRequest(400, 'the body has not arrived whole');
   }
-  if (bytes > MAX_BODY_BYTES) throw new BadRequest(413, 'the body has more than 1 MiB');
+  if (bytes > MAX_BODY_BYTES) throw tooLarge;
   return Buffer.concat(pieces);
 }
 
@@ -145,8 +161,8 @@ async function runChecks(trusted, request) {
   const own = {};
   for (const [name, check] of Object.entries(trusted)) {
     own[name] = await check(request);
-    // A lookup that has found nothing must not pass for a visitor.
-    if (own[name] === undefined || own[name] === null) throw new BadRequest(401, 'log in first');
+    // A lookup that has found nothing must not pass for a visitor. SQL says false as 0.
+    if (!own[name]) throw new BadRequest(401, 'log in first');
   }
   return own;
 }
@@ -194,13 +210,13 @@ async function live(client, query, args, recheck) {
     if (watching.signal.aborted || step.done) return undefined;
     if (failure) throw failure.error;
 
-    if (performance.now() - checkedAt >= LIMITS.heartbeatMs * 0.9) {
-      if (!(await recheck())) return undefined;
-      checkedAt = performance.now();
-    }
-    if (!isNew) return ': heartbeat\n\n';
+    // The check follows the value, so it sees each logout that has come before that value.
+    const hasValue = isNew;
+    const { value } = step;
     isNew = false;
-    return step.done ? undefined : `data: ${stringify(step.value, 'result')}\n\n`;
+    if (!(await recheck())) return undefined;
+    checkedAt = performance.now();
+    return hasValue ? `data: ${stringify(value, 'result')}\n\n` : ': heartbeat\n\n';
   }
 
   async function awaitValue() {

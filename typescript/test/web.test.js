@@ -7,6 +7,7 @@ const http = require('node:http');
 const net = require('node:net');
 const { join } = require('node:path');
 const { test } = require('node:test');
+const { gzipSync } = require('node:zlib');
 const outrigger = require('outrigger');
 const { Project, until } = require('./project.js');
 
@@ -20,16 +21,22 @@ class SoldOut extends Refused {
 
 const migrations = { 1: 'CREATE TABLE tickets (id INTEGER PRIMARY KEY, user TEXT)' };
 const app = new App('shop', { migrations, refusals: [SoldOut], edition: 2027 });
-const buy = app.command('buy', (tx, { user, fails }) => {
+const args = (it) => it;
+const buy = app.command('buy', { args }, (tx, { user, fails }) => {
   if (fails === 'sold out') throw new SoldOut('none is left');
   if (fails === 'missing') tx.one('SELECT 1 WHERE 0');
   if (fails) throw new Error('a secret of the server');
   return tx.one('INSERT INTO tickets (user) VALUES (?) RETURNING id, user', user);
 });
-const tickets = app.query('tickets', { trusted: ['user'] }, (db, { user, from = 0 }) =>
+const tickets = app.query('tickets', { args, trusted: ['user'] }, (db, { user, from = 0 }) =>
   db.all('SELECT id FROM tickets WHERE user = ? AND id >= ?', user, from),
 );
 app.command('refund', (tx) => tx.sql('DELETE FROM tickets'));
+
+const count = app.query('count', { trusted: ['user'] }, (db, { user, above = 0 }) =>
+  db.one('SELECT count(*) AS n FROM tickets WHERE user = ? AND id > ?', user, above),
+);
+const spend = app.command('spend', (tx, { cents }) => tx.one('SELECT ? > 0 AS passes', cents));
 
 const options = {
   functions: [buy, tickets],
@@ -114,6 +121,34 @@ test('handler that would let a browser choose a trusted argument is refused', ()
       () => webHandler({}, { functions: [tickets], trusted }),
       /trusts its argument user/,
     );
+});
+
+test('check that finds nothing admits nobody', async (t) => {
+  const shop = sandbox(t);
+  for (const found of [undefined, null, '', false, 0, 0n, Number.NaN]) {
+    const { post } = await serve(t, shop, { ...options, trusted: { user: async () => found } });
+    assert.equal((await post('call/buy')).status, 401, `${found}`);
+  }
+  assert.deepEqual(shop.sql('SELECT * FROM tickets'), []);
+});
+
+test('function without a validator gets only trusted arguments', async (t) => {
+  assert.throws(() => webHandler({}, { functions: [spend] }), /spend .* give it a validator/);
+
+  const { post } = await serve(t, sandbox(t), { ...options, functions: [count] });
+  assert.deepEqual(await (await post('query/count')).json(), { n: 0 });
+  const refused = await post('query/count', '{"above": "-1"}');
+  assert.deepEqual([refused.status, /validator/.test(await refused.text())], [400, true]);
+});
+
+test('live query sends no value that has come after a logout', async (t) => {
+  const [client, visitor] = [watching(), { name: 'ann' }];
+  const { send } = await serve(t, client, { ...options, trusted: { user: () => visitor.name } });
+  const stream = reading(await send('query/tickets', LIVE));
+  await stream.upTo('data: [1]');
+  visitor.name = null;
+  client.push(['secret']);
+  assert.match(await stream.upTo('secret'), /"status":401}\n\n\(end\)$/);
 });
 
 test('answer of another server is a failure, and its address stays hidden', async (t) => {
@@ -206,6 +241,55 @@ test('live query ends with its browser, its visitor, its error and its server', 
     assert.match(await stream.upTo('never'), last);
     await until('the watch has ended', () => !client.state.isOpen);
   }
+});
+
+test('headers of a proxy count only from its address', async (t) => {
+  process.env.FORWARDED_ALLOW_IPS = '127.0.0.4/31, 10.0.0.9';
+  const show = ({ url, headers }) =>
+    new Response(`${url} ${headers.get('X-Forwarded-For')} ${headers.get('X-Forwarded-Host')}`);
+  const server = await listen(show, { port: 0 });
+  t.after(() => server.close());
+  process.env.FORWARDED_ALLOW_IPS = 'proxy';
+  await assert.rejects(listen(show, { port: 0 }), /FORWARDED_ALLOW_IPS has proxy/);
+  delete process.env.FORWARDED_ALLOW_IPS;
+
+  const headers = {
+    Host: 'shop',
+    'X-Forwarded-For': '192.0.2.1, 192.0.2.7, 10.0.0.9',
+    'X-Forwarded-Proto': 'https',
+    'X-Forwarded-Host': 'other',
+  };
+  for (const [localAddress, seen] of [
+    ['127.0.0.5', 'https://shop/ 192.0.2.7 other'],
+    ['127.0.0.6', 'http://shop/ 127.0.0.6 null'],
+  ]) {
+    const request = http.get({ host: '127.0.0.1', port: server.port, localAddress, headers });
+    const [answer] = await once(request, 'response');
+    assert.equal((await answer.toArray()).join(''), seen);
+  }
+});
+
+test('server passes answers on as they are meant, and ends beside a silent connection', async (t) => {
+  const packed = gzipSync('hello');
+  const headers = { 'Content-Encoding': 'gzip', 'Content-Length': packed.length };
+  const other = await listen(() => new Response(packed, { headers }), { port: 0 });
+  t.after(() => other.close());
+
+  const signals = [];
+  const answer = ({ url, signal }) => {
+    signals.push(signal);
+    if (url.endsWith('/late')) return new Response(new ReadableStream());
+    return fetch(`http://127.0.0.1:${other.port}/`);
+  };
+  const server = await listen(answer, { port: 0 });
+  const silent = net.connect(server.port, '127.0.0.1');
+  await once(silent, 'connect');
+
+  assert.equal(await (await fetch(`http://127.0.0.1:${server.port}/`)).text(), 'hello');
+  await (await fetch(`http://127.0.0.1:${server.port}/late`)).body.cancel();
+  await until('the handler hears that its browser has left', () => signals[1].aborted);
+  await Promise.all([server.close(), once(silent.resume(), 'close')]);
+  assert.equal(signals[0].aborted, false);
 });
 
 test('client without endpoints takes the variables, and reads its token again', async (t) => {

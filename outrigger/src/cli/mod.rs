@@ -173,6 +173,9 @@ enum Verb {
     /// Keep the web server running on a host of `outrigger deploy`
     #[command(hide = true)]
     KeepWeb,
+    /// Keep the web server of `outrigger dev --web` running
+    #[command(hide = true)]
+    KeepSite(dev::KeepSite),
     /// Supervise the cluster in a directory. `outrigger dev` does this
     #[command(hide = true)]
     Supervise { directory: PathBuf },
@@ -188,6 +191,7 @@ impl Verb {
                 | Self::NewCluster(_)
                 | Self::DeployHost { .. }
                 | Self::KeepWeb
+                | Self::KeepSite(_)
                 | Self::Supervise { .. }
                 | Self::Kill(_)
                 | Self::Stop(_)
@@ -300,6 +304,7 @@ fn run(verb: Verb, arguments: &[OsString]) -> Result<ExitCode> {
         Verb::Deploy(given) => deploy::run(given),
         Verb::DeployHost { encoded } => deploy::run_on_host(encoded.as_deref()),
         Verb::KeepWeb => deploy::keep_web(),
+        Verb::KeepSite(site) => site.run(),
         // It parses the arguments again, together with its file.
         Verb::Node(_) => {
             deploy::watch_host()?;

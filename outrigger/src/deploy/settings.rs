@@ -31,6 +31,8 @@ pub(super) struct Settings {
     web: Option<Vec<String>>,
     web_port: Option<u16>,
     web_health: Option<String>,
+    #[serde(default)]
+    web_proxies: Vec<String>,
     pub(super) hosts: Vec<Listed>,
     #[serde(default = "default_secrets")]
     secrets: PathBuf,
@@ -178,7 +180,8 @@ impl Settings {
     }
 
     pub(super) fn web(&self) -> Result<Option<Web>> {
-        Web::of(self.web.as_deref(), self.web_port, self.web_health.as_deref())
+        let web = Web::of(self.web.as_deref(), self.web_port, self.web_health.as_deref())?;
+        web.map(|web| web.behind(&self.web_proxies)).transpose()
     }
 
     /// Writes the id into the file, and keeps all else.
@@ -227,6 +230,8 @@ mod tests {
             ("hosts = ['a']\nweb = ['w']\nweb_port = 443", "Let a proxy listen"),
             ("hosts = ['a']\nweb = ['w']\nweb_port = 6003", "none of the node's ports"),
             ("hosts = ['a']\nweb = ['w']\nweb_health = '/a b'", "the path of a URL"),
+            ("hosts = ['a']\nweb = ['w']\nweb_proxies = ['proxy']", "only addresses and networks"),
+            ("hosts = ['a']\nweb = ['w']\nweb_proxies = ['10.0.0.9/24']", "only addresses"),
             ("hosts = ['a']\n[node]\nbind = '::'", "[node] has bind"),
         ] {
             let error = Settings::parse(&format!("{START}{rest}"), Path::new(FILE)).unwrap_err();

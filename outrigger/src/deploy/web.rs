@@ -146,7 +146,11 @@ impl Deployment<'_> {
     }
 
     pub(super) fn web_addresses(&self) -> Option<String> {
-        let port = self.project.release.web.as_ref()?.port;
+        let web = self.project.release.web.as_ref()?;
+        let port = web.port;
+        if let Some(address) = web.loopback_of_proxy() {
+            return Some(format!("http://{}/ of each host", SocketAddr::new(address, port)));
+        }
         let url = |host: &Host| match host.public_name.parse() {
             Ok(address) => format!("http://{}/", SocketAddr::new(address, port)),
             Err(_) => format!("http://{}:{port}/", host.public_name),

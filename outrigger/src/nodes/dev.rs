@@ -29,6 +29,7 @@ use raft_client::Client;
 use tokio::time::sleep;
 
 use self::output::Output;
+pub(crate) use self::site::KeepSite;
 use self::site::Site;
 use self::versions::{FirstSwitch, upgrade_when_saved};
 use crate::backups::loading::Load;
@@ -216,11 +217,14 @@ impl Foreground {
                 _ => return Err(error),
             },
         }
+
+        let (directory, endpoints) = (&self.cluster.directory, self.http_endpoints());
         if self.detach {
-            return Ok(());
+            let Some(site) = site else { return Ok(()) };
+            return site.serve_detached(directory, &endpoints, limit).await;
         }
         print(&start);
-        let _serving = site.map(|site| site.serve(self.http_endpoints())).transpose()?;
+        site.map(|site| site.serve(directory, &endpoints)).transpose()?;
         let found = self.found.clone();
         tokio::select! {
             outcome = self.show_logs() => outcome,

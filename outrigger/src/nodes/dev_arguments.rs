@@ -35,7 +35,7 @@ pub(crate) struct Dev {
     #[arg(long)]
     pub(crate) detach: bool,
     /// Run the program and the web server of outrigger.toml. The server starts again when you save a file [default: its `web_port`]
-    #[arg(long, value_name = "PORT", require_equals = true, conflicts_with = "detach")]
+    #[arg(long, value_name = "PORT", require_equals = true)]
     #[allow(clippy::option_option, reason = "for clap, a flag whose value can be left out")]
     pub(crate) web: Option<Option<u16>>,
     /// Longest time to wait until the cluster is ready, in seconds. It begins again while a program

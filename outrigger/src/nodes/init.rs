@@ -66,7 +66,7 @@ const TYPESCRIPT_SITE: [Template; 4] = [
 const PAGE: Template = ("index.html", include_str!("init/index.html"));
 /// The lines of a template that stay only with `--web`, without this prefix.
 const FOR_WEB: &str = "my-web:";
-const PYTHON_WEB: &str = r#"python3", "-m", "uvicorn", "web:api", "--host", "$HOST", "--port", "$PORT", "--timeout-graceful-shutdown", "5"#;
+const PYTHON_WEB: &str = r#"python3", "-m", "uvicorn", "web:api", "--host", "$HOST", "--port", "$PORT", "--timeout-keep-alive", "620", "--timeout-graceful-shutdown", "10"#;
 
 /// The package for TypeScript goes into the project, so that npm asks no registry for its name.
 const PACKAGE: &[Template] = &include!(concat!(env!("OUT_DIR"), "/typescript.rs"));

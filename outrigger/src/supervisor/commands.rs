@@ -132,10 +132,14 @@ pub(crate) fn stop(target: &Selection) -> Result<ExitCode> {
 
 /// Stops a supervisor with all its processes, and waits for its end.
 pub(crate) fn stop_all(found: &mut RunningSupervisor) -> Result<()> {
+    // A temporary directory goes with the supervisor.
+    let web_lock = fs::File::open(found.description.directory.join(super::web::LOCK_FILE));
+    let has_web = || web_lock.as_ref().is_ok_and(|lock| lock.try_lock_shared().is_err());
+
     let asked = found.ask(&Request::StopAll);
     let limit = LIMIT + found.description.stop_grace;
     let deadline = Instant::now() + limit;
-    while found.is_running() {
+    while found.is_running() || has_web() {
         if Instant::now() > deadline {
             asked?;
             bail!("the processes are still stopping after {} s", limit.as_secs());

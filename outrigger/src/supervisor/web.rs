@@ -10,6 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use ipnet::IpNet;
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,11 @@ use crate::os::waiting::pause;
 pub(crate) const ENDPOINTS_VARIABLE: &str = "OUTRIGGER_APP_ENDPOINTS";
 pub(crate) const AUTHORITY_VARIABLE: &str = "OUTRIGGER_APP_CA_FILE";
 pub(crate) const TOKEN_VARIABLE: &str = "OUTRIGGER_APP_TOKEN_FILE";
+/// The addresses whose headers `X-Forwarded-…` count, for uvicorn, gunicorn and `listen`.
+const PROXIES_VARIABLE: &str = "FORWARDED_ALLOW_IPS";
+
+/// In the directory of a cluster of `outrigger dev`. It is locked until the web server has ended.
+pub(crate) const LOCK_FILE: &str = "web.lock";
 
 /// Time between two calls of [`Server::tend`].
 pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
@@ -29,13 +35,16 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 /// After an end, and after an answer that is an error.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const DEFAULT_PORT: u16 = 8000;
+const LOOPBACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 
-/// The settings `web`, `web_port` and `web_health`.
+/// The settings `web`, `web_port`, `web_health` and `web_proxies`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Web {
     command: Vec<String>,
     pub(crate) port: u16,
     health: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    proxies: Vec<String>,
 }
 
 impl Web {
@@ -61,7 +70,30 @@ impl Web {
             health.starts_with('/') && health.bytes().all(|byte| byte.is_ascii_graphic()),
             r#"web_health must be the path of a URL, such as "/health""#
         );
-        Ok(Some(Self { command: command.to_vec(), port, health: health.to_owned() }))
+        Ok(Some(Self {
+            command: command.to_vec(),
+            port,
+            health: health.to_owned(),
+            proxies: Vec::new(),
+        }))
+    }
+
+    pub(crate) fn behind(self, proxies: &[String]) -> Result<Self> {
+        for proxy in proxies {
+            // uvicorn would take anything else for the path of a socket, and trust nobody.
+            let is_network = proxy.parse::<IpNet>().is_ok_and(|net| net == net.trunc());
+            ensure!(
+                is_network || proxy.parse::<IpAddr>().is_ok(),
+                r#"web_proxies has {proxy:?}, but takes only addresses and networks, such as "10.0.0.9" and "10.0.0.0/24""#
+            );
+        }
+        Ok(Self { proxies: proxies.to_vec(), ..self })
+    }
+
+    /// Returns the address at which it should listen, if only a proxy on its own host may reach it.
+    pub(crate) fn loopback_of_proxy(&self) -> Option<IpAddr> {
+        let loopback = |proxy: &String| proxy.parse().ok().filter(IpAddr::is_loopback);
+        self.proxies.iter().map(loopback).collect::<Option<Vec<_>>>()?.first().copied()
     }
 
     /// `host`: the address at which it should listen. `prepare` gives the command its directory, user and further variables.
@@ -79,7 +111,15 @@ impl Web {
         command.args(words).stdin(Stdio::null()).process_group(0);
         prepare(&mut command);
         command.envs(variables).env("PYTHONUNBUFFERED", "1");
+        if !self.proxies.is_empty() {
+            command.env(PROXIES_VARIABLE, self.proxies.join(","));
+        }
         Launch { web: self, host, command }
+    }
+
+    /// Whether a server on this machine works.
+    pub(crate) fn answers(&self) -> bool {
+        self.ask(&LOOPBACK).is_some_and(|status| status < 500)
     }
 
     /// Returns the status of the answer to a request for the health path.
@@ -155,14 +195,13 @@ pub(crate) struct Server {
 impl Server {
     /// A server may listen only at the loopback interface, or only at the `own` address of this machine.
     pub(crate) fn new(own: Option<IpAddr>, grace: Duration, health_interval: Duration) -> Self {
-        let loopback = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
         Self {
             launch: None,
             running: None,
             leaving: Vec::new(),
             due: Instant::now(),
             condition: Condition::default(),
-            addresses: loopback.into_iter().chain(own).collect(),
+            addresses: LOOPBACK.into_iter().chain(own).collect(),
             grace,
             health_interval,
         }
@@ -291,7 +330,6 @@ mod tests {
 
     use super::*;
 
-    const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
     /// Answers with the status of its first argument. With a second one, it ignores SIGTERM.
     const SERVER: &str = "
 import http.server, os, signal, sys
@@ -302,8 +340,8 @@ http.server.HTTPServer((os.environ['HOST'], int('$PORT')), Handler).serve_foreve
 
     fn launch(port: u16, words: &[&str]) -> Launch {
         let command = words.iter().map(|word| (*word).to_owned()).collect();
-        let web = Web { command, port, health: "/".to_owned() };
-        web.launch(LOOPBACK, |command| _ = command.stderr(Stdio::null()))
+        let web = Web { command, port, health: "/".to_owned(), proxies: Vec::new() };
+        web.launch(LOOPBACK[0], |command| _ = command.stderr(Stdio::null()))
     }
 
     fn until(server: &mut Server, holds: impl Fn(&Condition) -> bool) -> Condition {
@@ -317,7 +355,7 @@ http.server.HTTPServer((os.environ['HOST'], int('$PORT')), Handler).serve_foreve
 
     #[test]
     fn server_waits_for_its_port_is_started_again_and_cannot_ignore_its_end() {
-        let other = TcpListener::bind((LOOPBACK, 0)).unwrap();
+        let other = TcpListener::bind((LOOPBACK[0], 0)).unwrap();
         let port = other.local_addr().unwrap().port();
         let mut server = Server::new(None, Duration::from_millis(300), Duration::from_mins(1));
 
@@ -340,6 +378,22 @@ http.server.HTTPServer((os.environ['HOST'], int('$PORT')), Handler).serve_foreve
         let last = server.group().unwrap();
         drop(server);
         assert!([deaf, last].iter().all(|group| test_kill_process_group(*group).is_err()));
+    }
+
+    #[test]
+    fn proxies_are_named_to_the_server_and_a_local_one_keeps_others_out() {
+        let behind = |proxies: &[&str]| {
+            let proxies: Vec<_> = proxies.iter().map(|it| (*it).to_owned()).collect();
+            launch(8000, &["server"]).web.behind(&proxies).unwrap()
+        };
+        assert_eq!(behind(&[]).loopback_of_proxy(), None);
+        assert_eq!(behind(&["127.0.0.1", "::1"]).loopback_of_proxy(), Some(LOOPBACK[0]));
+
+        let web = behind(&["127.0.0.1", "10.0.0.0/24"]);
+        assert_eq!(web.loopback_of_proxy(), None);
+        let launch = web.launch(LOOPBACK[0], |_| ());
+        let named = launch.command.get_envs().find(|(name, _)| *name == PROXIES_VARIABLE);
+        assert_eq!(named.unwrap().1.unwrap(), "127.0.0.1,10.0.0.0/24");
     }
 
     #[test]

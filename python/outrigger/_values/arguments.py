@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 import functools
 import inspect
+import re
 import typing
 from collections.abc import Callable
 from decimal import Decimal
@@ -24,6 +25,8 @@ _encode = msgspec.json.Encoder(enc_hook=as_output).encode
 read_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _SIMPLE = {int, str, bool, type(None)}  # Each value of such a type arrives as it is.
 _RESULT = "return"  # No argument has this name.
+_MAX_DIGITS = 25_000  # Of an amount in SQL. Far beyond that, Python's arithmetic overflows.
+_HUGE_EXPONENT = re.compile(rb"e[+-]?\d{5,}[\"\s,\]}]")
 
 
 class InvalidValue(Refused):
@@ -56,6 +59,8 @@ def check_finite(value: Any) -> None:
             values += it.values() if isinstance(it, dict) else it  # pyright: ignore
         elif isinstance(it, (float, Decimal)) and not Decimal(it).is_finite():
             raise InvalidValue(f"{it} is not a finite number")
+        elif isinstance(it, Decimal) and abs(it.adjusted()) > _MAX_DIGITS:
+            raise InvalidValue(f"a number has more than {_MAX_DIGITS} digits")
 
 
 def encode_exactly(value: Any, order: Any = None) -> bytes:
@@ -189,7 +194,8 @@ class Function:
         for name, model in self._models.items():
             args[name] = model.read(args[name], by_name) if len(args[name]) else self.defaults[name]()
         # With bytes, `in` raises and catches an exception inside.
-        if max(map(bytes(json).lower().find, (b"nan", b"inf", b"\\u"))) >= 0:
+        lower = bytes(json).lower()
+        if max(map(lower.find, (b"nan", b"inf", b"\\u"))) >= 0 or _HUGE_EXPONENT.search(lower):
             check_finite(args)
         if self._constrained:  # As in pydantic, a default is not checked.
             for name in self._constrained.keys() & read_members(json).keys():

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import dataclasses
-import functools
 import re
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple, TypeVar
 
 import msgspec
 
@@ -15,6 +14,8 @@ _TOKEN = re.compile(
 _COMMA = re.compile(r"\s*,")
 LISTS = (list, tuple, set, frozenset)
 _MAX_VALUES = 32_766
+_MAX_KNOWN_CHARACTERS = 1 << 19
+_T = TypeVar("_T")
 
 
 class _Place(NamedTuple):
@@ -31,7 +32,28 @@ def tokens(statement: str) -> list[re.Match[str]]:
     return [it for it in _TOKEN.finditer(statement) if not it[0].startswith(("--", "/*"))]
 
 
-@functools.lru_cache(maxsize=1024)
+def by_statement(read: Callable[[str], _T]) -> Callable[[str], _T]:
+    """Keeps what `read` makes of each statement. That grows with the statement, so their characters are counted."""
+    known, characters = dict[str, _T](), 0
+
+    def cached(statement: str) -> _T:
+        nonlocal characters
+        try:
+            return known[statement]
+        except KeyError:
+            pass
+        if characters > _MAX_KNOWN_CHARACTERS:
+            known.clear()
+            characters = 0
+
+        characters += len(statement)
+        found = known[statement] = read(statement)
+        return found
+
+    return cached
+
+
+@by_statement
 def places(statement: str) -> list[_Place]:
     """Returns the parameters of a statement."""
     all_tokens, found, numbers, count = tokens(statement), [], dict[str, int](), 0

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 from .meetings import Meeting, Meetings, Use
 from .model_columns import DEFINITIONS, OWN_TYPE, PLAIN, UNKNOWN, Kinds, Names, Schema
-from .parameters import LISTS, check_count, is_compound, places
+from .parameters import LISTS, by_statement, check_count, is_compound, places
 from .sql import in_utc
 from .syntax import Item, parse
 
@@ -76,7 +76,7 @@ class Speller:
         if self._statement_of is None:
             schema = Schema(read(DEFINITIONS), self._has_models)
             statement_of = functools.partial(_statement_of, schema)
-            self._statement_of = functools.lru_cache(maxsize=256)(statement_of)
+            self._statement_of = by_statement(statement_of)
         statement = self._statement_of(sql)
         return statement.spelled(values) if statement else (sql, values)
 

@@ -164,7 +164,8 @@ fn keep(user: User, stops: &Receiver<()>) {
             print(&format!("{}\n", news.as_deref().unwrap_or("stopping the web server")));
             state.sum = sum;
             state.port = wanted.as_ref().map(|it| it.web.port);
-            server.replace(wanted.map(|it| it.launch(user, any, |_| ())));
+            let host = wanted.as_ref().and_then(|it| it.web.loopback_of_proxy()).unwrap_or(any);
+            server.replace(wanted.map(|it| it.launch(user, host, |_| ())));
         }
 
         state.kept = follower.kept();

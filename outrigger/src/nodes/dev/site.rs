@@ -1,24 +1,36 @@
 //! `outrigger dev --web`: the web server of the project in this directory, which starts again when a file is saved.
+//!
+//! A process of its own keeps the server, and stops it when the cluster's supervisor has ended. So the server outlives `dev --detach`,
+//! but no cluster, however that ends.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::fs::File;
 use std::net::Ipv4Addr;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
-use std::thread::{Builder, JoinHandle};
+use std::process::{Child, Command, ExitCode};
 use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use clap::Args;
 use ignore::{DirEntry, WalkBuilder};
 use protocol::text_file;
 use serde::Deserialize;
+use tokio::time::{sleep, timeout};
 
 use crate::os::error::usage;
+use crate::os::logs;
 use crate::os::output::print;
 use crate::os::ports::find_used_tcp;
-use crate::supervisor::web::{Condition, ENDPOINTS_VARIABLE, INTERVAL, Server, Web};
+use crate::os::signals::StopSignals;
+use crate::os::waiting::runtime;
+use crate::supervisor::control;
+use crate::supervisor::this_executable;
+use crate::supervisor::web::{Condition, ENDPOINTS_VARIABLE, INTERVAL, LOCK_FILE, Server, Web};
 
 const SETTINGS: &str = "outrigger.toml";
+/// In the directory of a detached cluster.
+const LOG_FILE: &str = "web.log";
 const MAX_BYTES: u64 = 1 << 20;
 /// A server may write other files, such as logs, and must not start again for them.
 const SOURCES: &str = "cjs css htm html j2 jinja js jsx mjs mts py toml ts tsx";
@@ -43,10 +55,18 @@ pub(super) struct Site {
     port: Option<u16>,
 }
 
-/// Dropping it stops the server.
-pub(super) struct Serving {
-    stop: SyncSender<()>,
-    thread: Option<JoinHandle<()>>,
+/// Arguments of the process that keeps the server.
+#[derive(Args, Debug)]
+pub(crate) struct KeepSite {
+    /// Of the cluster.
+    directory: PathBuf,
+    /// The HTTP ports of the nodes, with commas.
+    endpoints: String,
+    #[arg(long)]
+    port: Option<u16>,
+    /// Ends if the first server ends before it has answered.
+    #[arg(long)]
+    detached: bool,
 }
 
 impl Site {
@@ -73,30 +93,87 @@ impl Site {
         Ok(Self { program, web, port })
     }
 
-    /// `endpoints`: the HTTP ports of the nodes, with commas.
-    pub(super) fn serve(self, endpoints: String) -> io::Result<Serving> {
-        let (stop, stops) = mpsc::sync_channel(1);
-        let work = move || self.keep(&endpoints, &stops);
-        Ok(Serving { stop, thread: Some(Builder::new().name("web".to_owned()).spawn(work)?) })
+    fn keeper(&self, directory: &Path, endpoints: &str) -> Result<Command> {
+        let lock = File::create(directory.join(LOCK_FILE))?;
+        lock.lock()?;
+
+        let mut command = Command::new(this_executable()?);
+        command.arg("keep-site").arg(directory).arg(endpoints);
+        command.args(self.port.map(|port| format!("--port={port}")));
+        // As its input, the keeper holds the lock from its first moment to its last.
+        command.stdin(lock).process_group(0);
+        Ok(command)
     }
 
-    fn keep(mut self, endpoints: &str, stops: &Receiver<()>) {
+    /// The server writes to this terminal.
+    pub(super) fn serve(&self, directory: &Path, endpoints: &str) -> Result<Child> {
+        Ok(self.keeper(directory, endpoints)?.spawn()?)
+    }
+
+    /// Returns when the server answers.
+    pub(super) async fn serve_detached(
+        &self,
+        directory: &Path,
+        endpoints: &str,
+        limit: Duration,
+    ) -> Result<()> {
+        let path = directory.join(LOG_FILE);
+        let log = File::create(&path)?;
+        let mut command = self.keeper(directory, endpoints)?;
+        let mut keeper = command.arg("--detached").stdout(log.try_clone()?).stderr(log).spawn()?;
+
+        let deadline = Instant::now() + limit;
+        while !self.web.answers() {
+            ensure!(
+                keeper.try_wait()?.is_none() && Instant::now() < deadline,
+                "the web server does not answer on the port {}:\n{}",
+                self.web.port,
+                logs::tail(&path, 20)
+            );
+            sleep(INTERVAL).await;
+        }
+        print(&format!("{}. Its log is {}\n", self.greeting(), path.display()));
+        Ok(())
+    }
+
+    fn greeting(&self) -> String {
+        format!("The web server answers at http://127.0.0.1:{}/", self.web.port)
+    }
+}
+
+impl KeepSite {
+    pub(crate) fn run(&self) -> Result<ExitCode> {
+        runtime()?.block_on(self.keep()).map(|()| ExitCode::SUCCESS)
+    }
+
+    async fn keep(&self) -> Result<()> {
+        let mut stops = StopSignals::listen()?;
+        let supervisor = control::find(Some(&self.directory))?;
+        let mut site = Site::read(self.port)?;
+
         let launch = |web: &Web| {
-            let host = Ipv4Addr::LOCALHOST.into();
-            Some(web.clone().launch(host, |command| _ = command.env(ENDPOINTS_VARIABLE, endpoints)))
+            let prepare =
+                |command: &mut Command| _ = command.env(ENDPOINTS_VARIABLE, &self.endpoints);
+            Some(web.clone().launch(Ipv4Addr::LOCALHOST.into(), prepare))
         };
         let mut server = Server::new(None, GRACE, HEALTH_INTERVAL);
         let mut files = sources();
         let mut next_look = Instant::now();
         let mut shown = Condition::default();
-        server.replace(launch(&self.web));
+        let mut has_worked = false;
+        server.replace(launch(&site.web));
 
-        while stops.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        while timeout(INTERVAL, stops.recv()).await.is_err() && supervisor.is_running() {
             let condition = server.tend().clone();
+            has_worked |= condition.works();
             if condition.works() && !shown.works() {
-                print(&format!("The web server answers at http://127.0.0.1:{}/\n", self.web.port));
+                print(&format!("{}\n", site.greeting()));
             } else if let Some(problem) = condition.problem.as_ref().filter(|_| condition != shown)
             {
+                ensure!(
+                    has_worked || !self.detached || condition.ends == 0,
+                    "the web server {problem}"
+                );
                 let next =
                     if condition.ends > 0 { ". It starts again when you save a file" } else { "" };
                 print(&format!("The web server {problem}{next}.\n"));
@@ -112,22 +189,16 @@ impl Site {
                 let before = std::mem::replace(&mut files, sources());
                 next_look = Instant::now() + FILE_INTERVAL.max(10 * began.elapsed());
                 if before != files {
-                    match Self::read(self.port) {
-                        Ok(site) => self = site,
+                    match Site::read(self.port) {
+                        Ok(saved) => site = saved,
                         Err(error) => print(&format!("warning: {error}\n")),
                     }
-                    server.replace(launch(&self.web));
+                    server.replace(launch(&site.web));
                     shown = Condition::default();
                 }
             }
         }
-    }
-}
-
-impl Drop for Serving {
-    fn drop(&mut self) {
-        let _ = self.stop.try_send(());
-        drop(self.thread.take().map(JoinHandle::join));
+        Ok(())
     }
 }
 

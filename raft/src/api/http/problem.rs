@@ -273,7 +273,7 @@ impl IntoResponse for Problem {
         if self.kind == Kind::Denied {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
-        if self.kind.is_temporary() {
+        if self.kind.is_temporary() || self.kind == Kind::Paused {
             headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }
         // An address that is not valid in a header is only in the document.

@@ -12,7 +12,7 @@
 //! |---|---|
 //! | `instance` | starts the needed version, greets it, and starts it again when it fails |
 //! | `failures` | the pause before the next start, and the entry that breaks the program |
-//! | `recycling`, `usage` | when a process is replaced for a leak; the memory and the files that it has taken |
+//! | `recycling`, `usage`, `scarcity` | when a process is replaced for a leak; the memory and the files that it has taken; what its machine has left |
 //! | `starts` | lets only a few workers start at a time |
 //! | `running` | requests to a running program, and the checks of its answers |
 //! | `launcher`, `performer` | the traits by which simulations replace the processes |
@@ -50,6 +50,7 @@ pub(crate) mod processes;
 mod progress;
 pub(crate) mod recycling;
 pub(crate) mod running;
+mod scarcity;
 pub(crate) mod shared_effects;
 pub(crate) mod socket;
 pub(crate) mod starts;

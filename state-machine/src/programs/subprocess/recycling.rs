@@ -1,7 +1,7 @@
 //! Decides when a process of a program with tables is replaced, before its leak hurts.
 //!
-//! Such a process has no state, so nothing is lost with it. One that has used up half of its files is replaced at once.
-//! One that has grown is replaced at most once in ten minutes, because its successor may need as much memory.
+//! Such a process has no state, so nothing is lost with it. One that has used up half of its files, of the local ports or of the room in its cgroup
+//! is replaced at once. Any other that has grown is replaced at most once in ten minutes, because its successor may need as much memory.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -14,6 +14,8 @@ use crate::os::mutex::locked;
 use crate::tables::Replaced;
 
 const MEMORY_PAUSE: Duration = Duration::from_mins(10);
+/// Less is no leak, and to replace the process would not help a full cgroup.
+const LEAST_GROWTH_BYTES: u64 = 32 << 20;
 
 /// The place of a process, which its successors keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,12 +68,17 @@ impl RecyclePolicy {
         usage: Usage,
         now: Instant,
     ) -> Option<RecycleReason> {
-        let Usage { grown_bytes, opened_files, free_files } = usage;
+        let Usage { grown_bytes, free_bytes, opened_files, free_files } = usage;
         if free_files > 0 && 2 * opened_files >= free_files {
             return Some(RecycleReason {
                 leak: Leak::Files,
                 is_urgent: 4 * opened_files >= 3 * free_files,
             });
+        }
+        if let Some(free_bytes) = free_bytes
+            && grown_bytes >= free_bytes.max(LEAST_GROWTH_BYTES)
+        {
+            return Some(RecycleReason { leak: Leak::Memory, is_urgent: true });
         }
         if grown_bytes < self.most_growth_bytes {
             return None;
@@ -106,11 +113,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn process_that_has_taken_half_of_the_room_in_its_cgroup_is_replaced_each_time() {
+        let (recycling, now) = (RecyclePolicy::new(256), Instant::now());
+        let judge = |grown_mib: u64, free_mib: u64| {
+            let (grown_bytes, free_bytes) = (grown_mib << 20, Some(free_mib << 20));
+            let usage = Usage { grown_bytes, free_bytes, ..Usage::default() };
+            recycling.judge(WorkerSlot::Commands, usage, now)
+        };
+        let urgent = RecycleReason { leak: Leak::Memory, is_urgent: true };
+
+        assert_eq!([judge(79, 80), judge(31, 0), judge(80, 80)], [None, None, Some(urgent)]);
+        recycling.note_replaced(WorkerSlot::Commands, urgent, now);
+        assert_eq!(judge(80, 80), Some(urgent));
+    }
+
+    #[test]
     fn files_are_a_reason_at_once_and_memory_once_in_ten_minutes() {
         let recycling = RecyclePolicy::new(100);
         let began = Instant::now();
         let judge = |slot, minutes, mib: u64, opened_files| {
-            let usage = Usage { grown_bytes: mib << 20, opened_files, free_files: 1000 };
+            let usage =
+                Usage { grown_bytes: mib << 20, free_bytes: None, opened_files, free_files: 1000 };
             recycling.judge(slot, usage, began + Duration::from_mins(minutes))
         };
         let grown = RecycleReason { leak: Leak::Memory, is_urgent: false };

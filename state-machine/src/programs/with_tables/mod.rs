@@ -156,7 +156,7 @@ impl<L: Launcher> Machine for WithTables<L> {
     }
 
     fn check(&mut self) -> Result<Option<Duration>, MachineError> {
-        self.tables.storage.check()?;
+        self.tables.check_files()?;
         if self.alone.is_some() {
             return self.look_for_program().map(Some);
         }

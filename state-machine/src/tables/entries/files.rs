@@ -51,6 +51,12 @@ impl Tables {
         self.storage.tend(&mut self.sql)
     }
 
+    /// Call it now and then, also while no entry comes.
+    pub(crate) fn check_files(&self) -> Result<(), MachineError> {
+        self.storage.check()?;
+        self.database().give_room_back(&self.sql).map_err(failure("shrinking the WAL"))
+    }
+
     /// Lets SQLite sort and keep its savepoints on this disk. That holds for the whole process.
     pub(crate) fn take_temporary_files(&self) -> Result<(), MachineError> {
         let directory = self.database().path.with_file_name("");

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use super::Database;
 use crate::os::mutex::locked;
-use crate::tables::sql::{CHECKPOINT_PAGES, FILE, Sql, free_bytes};
+use crate::tables::sql::{BUSY_LIMIT, CHECKPOINT_PAGES, FILE, Sql, free_bytes};
 
 /// From this size of the WAL on (256 MiB), queries leave a gap.
 pub(crate) const LONG_WAL_PAGES: i32 = if cfg!(test) { 5000 } else { 1 << 16 };
@@ -25,6 +25,8 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// A WAL that has started again keeps this size (64 MiB).
 const USUAL_WAL_PAGES: i32 = 1 << 14;
 const USUAL_WAL_BYTES: u64 = 64 << 20;
+/// Commands alone let the WAL grow to about 16 MiB.
+const NEEDED_WAL_BYTES: u64 = 24 << 20;
 /// The disk is short if less than this is free, and the WAL is longer than usual. A node then warns of its disk, too.
 const LEAST_FREE_BYTES: u64 = 1 << 30;
 
@@ -147,9 +149,23 @@ impl Database {
 
     /// Whether the WAL has grown, and the disk has little room for more.
     pub(super) fn lacks_room_for_wal(&self) -> bool {
+        self.is_disk_short_beside(USUAL_WAL_BYTES)
+    }
+
+    fn is_disk_short_beside(&self, wal_bytes: u64) -> bool {
         let wal = self.path.with_file_name(format!("{FILE}-wal"));
-        wal.metadata().is_ok_and(|wal| wal.len() > USUAL_WAL_BYTES)
+        wal.metadata().is_ok_and(|wal| wal.len() > wal_bytes)
             && free_bytes(&self.path).is_some_and(|free| free < LEAST_FREE_BYTES)
+    }
+
+    /// Shrinks a WAL that has filled the disk, if its readers have ended. The next commit would do that, but a full disk admits none.
+    pub(crate) fn give_room_back(&self, writer: &Sql) -> rusqlite::Result<()> {
+        if !writer.db.is_autocommit() || !self.is_disk_short_beside(NEEDED_WAL_BYTES) {
+            return Ok(());
+        }
+        writer.db.busy_timeout(Duration::ZERO)?;
+        shrink(writer);
+        writer.db.busy_timeout(BUSY_LIMIT)
     }
 }
 

@@ -9,6 +9,7 @@ use clap::ValueEnum;
 use rusqlite::types::ValueRef;
 
 use super::arrays::{self, json_text};
+use super::currencies::{Bare, bare};
 use super::targets::{Cell, Kind, Target, Unfit, is_json};
 use super::times::{self, Moment, Times, has_zone_of_postgres};
 
@@ -28,6 +29,8 @@ pub(super) enum DateOrder {
     Dmy,
     /// 12/31/2024
     Mdy,
+    /// 24/12/31, with --years-from
+    Ymd,
     /// Store them as they are written
     Text,
 }
@@ -54,6 +57,8 @@ pub(super) struct Reading {
     shown: Shown,
     pub(super) separator: Option<DecimalSeparator>,
     pub(super) order: Option<DateOrder>,
+    /// A year of two digits is this one, or one of the next 99.
+    pub(super) first_year: Option<i16>,
     /// For a column of text: whether it has anything but dates with the day or the month first.
     has_other_text: bool,
 }
@@ -71,6 +76,14 @@ pub(super) enum Unclear {
         "is no integer of 64 bits. If it has a separator of thousands, add --decimal point or --decimal comma"
     )]
     NoInteger,
+    #[error(
+        "has an exponent, so a spreadsheet may have cut its digits. Format the column as a number without decimals, or as text, and save the file again"
+    )]
+    Exponent,
+    #[error(
+        "has a year of two digits. Add --dates dmy, mdy or ymd, and the earliest year that it can mean, as in --years-from 1970"
+    )]
+    Century,
     #[error(
         "would lose digits as a float. Declare the column NUMERIC, or Numeric in a model, or round the value"
     )]
@@ -116,7 +129,8 @@ fn number(cell: &str, separator: DecimalSeparator) -> Option<Cow<'_, str>> {
         && are_digits(fraction)
         && whole.len() + fraction.len() > 0
         && (exponent.is_empty() || exponent[1..].parse::<i16>().is_ok())
-        && (!is_grouped || (1..=3).contains(&first.len()) && !first.starts_with('0'))
+        && (!is_grouped
+            || (1..=3).contains(&first.len()) && !first.starts_with('0') && exponent.is_empty())
         && groups.all(|it| it.len() == 3 && are_digits(it));
     if !is_valid || !is_grouped && cell.is_ascii() && !cell.contains(',') {
         return is_valid.then_some(cell.into());
@@ -184,12 +198,33 @@ fn date(cell: &str, order: DateOrder) -> Option<String> {
     let (year, month, day, rest) = match date_parts(cell)? {
         ([year, month, day], _, rest) if year.len() == 4 => (year, month, day, rest),
         ([day, month, year], _, rest) if order == DateOrder::Dmy => (year, month, day, rest),
-        ([month, day, year], '/' | '-', rest) => (year, month, day, rest),
+        ([month, day, year], '/' | '-', rest) if order == DateOrder::Mdy => {
+            (year, month, day, rest)
+        }
         _ => return None,
     };
     let year = Some(year).filter(|it| it.len() == 4)?.parse().ok()?;
     let date = jiff::civil::Date::new(year, month.parse().ok()?, day.parse().ok()?).ok()?;
     Some(format!("{date}{}", time(rest)?))
+}
+
+/// Returns the date with four digits for its year, if it has only two.
+fn with_century(
+    cell: &str,
+    order: Option<DateOrder>,
+    first_year: Option<i16>,
+) -> Result<Cow<'_, str>, Unclear> {
+    let is_short = |(parts, ..): &([&str; 3], char, &str)| parts.iter().all(|it| it.len() <= 2);
+    let Some((parts, _, rest)) = date_parts(cell).filter(is_short) else { return Ok(cell.into()) };
+
+    // No cell can prove the order, because 24/12/31 has three readings.
+    let (order, first_year) = order.zip(first_year).ok_or(Unclear::Century)?;
+    let ((DateOrder::Dmy, [day, month, year])
+    | (DateOrder::Mdy, [month, day, year])
+    | (DateOrder::Ymd | DateOrder::Text, [year, month, day])) = (order, parts);
+    let year = year.parse::<i16>().ok().filter(|_| year.len() == 2).ok_or(Unclear::NoDate)?;
+    let year = first_year + (year - first_year).rem_euclid(100);
+    Ok(format!("{year}/{month}/{day}{rest}").into())
 }
 
 /// Whether an array of PostgreSQL has an item that is neither a number nor a truth value.
@@ -231,6 +266,7 @@ impl Reading {
             shown,
             separator: None,
             order: None,
+            first_year: None,
             has_other_text: false,
         }
     }
@@ -253,6 +289,12 @@ impl Reading {
     pub(super) fn takes_apostrophes(self) -> bool {
         let kind = self.target.kind;
         !matches!(kind, Kind::Integer | Kind::Number | Kind::Decimal | Kind::Bytes | Kind::Json)
+    }
+
+    /// Returns the currency of a cell in a column of numbers.
+    pub(super) fn currency_of(self, cell: &str) -> Option<&str> {
+        let has_numbers = matches!(self.target.kind, Kind::Integer | Kind::Number | Kind::Decimal);
+        bare(Some(cell.trim()).filter(|_| has_numbers)?)?.currency
     }
 
     fn shown_with(self, cell: &str) -> Shown {
@@ -278,7 +320,8 @@ impl Reading {
             Kind::Integer | Kind::Number | Kind::Decimal
                 if self.separator.is_none() && !are_digits(cell) =>
             {
-                self.separator = proven(SEPARATORS, |it| number(cell, it).is_some());
+                let Some(Bare { number: text, .. }) = bare(cell) else { return };
+                self.separator = proven(SEPARATORS, |it| number(&text, it).is_some());
             }
             Kind::Day | Kind::Moment if self.order.is_none() && !is_iso(cell) => {
                 self.order = proven(ORDERS, |it| date(cell, it).is_some());
@@ -301,23 +344,29 @@ impl Reading {
         }
     }
 
-    /// Reads a cell that is not empty. In a file with commas between its cells, a point is taken for the decimal mark,
-    /// except in a column of integers.
+    /// In a file with commas between its cells, a point is taken for the decimal mark, except in an integer and beside a currency.
+    fn read_number(self, cell: &str, has_commas: bool) -> Result<String, Unclear> {
+        let Bare { number: text, currency } = bare(cell).ok_or(Unclear::NoNumber)?;
+        let prefers_point = has_commas
+            && !text.contains(',')
+            && self.target.kind != Kind::Integer
+            && currency.is_none();
+
+        let read = match (self.separator, SEPARATORS.map(|it| number(&text, it))) {
+            (Some(DecimalSeparator::Point), [point, _]) => point,
+            (Some(DecimalSeparator::Comma), [_, comma]) => comma,
+            (None, [Some(point), Some(comma)]) if point != comma && !prefers_point => {
+                return Err(Unclear::Separator);
+            }
+            (None, [point, comma]) => point.or(comma),
+        };
+        read.map(Cow::into_owned).ok_or(Unclear::NoNumber)
+    }
+
+    /// Reads a cell that is not empty.
     pub(super) fn read(self, cell: &str, has_commas: bool) -> Result<Cell<'_>, Unclear> {
         let (plain, trimmed) = (|it| Ok(Cell::Plain(it)), cell.trim());
-        let number = || match (self.separator, SEPARATORS.map(|it| number(trimmed, it))) {
-            (Some(separator), [point, comma]) => {
-                if separator == DecimalSeparator::Point { point } else { comma }
-                    .ok_or(Unclear::NoNumber)
-            }
-            (None, [Some(point), Some(comma)])
-                if point != comma
-                    && (!has_commas || cell.contains(',') || self.target.kind == Kind::Integer) =>
-            {
-                Err(Unclear::Separator)
-            }
-            (None, [point, comma]) => point.or(comma).ok_or(Unclear::NoNumber),
-        };
+        let number = || self.read_number(trimmed, has_commas);
         match self.target.kind {
             Kind::Integer | Kind::Number
                 if let Some(it) = trimmed.parse::<i64>().ok().filter(|_| !self.target.is_float) =>
@@ -333,6 +382,9 @@ impl Reading {
             }
             Kind::Integer => {
                 let number = number()?;
+                if number.contains(['e', 'E']) {
+                    return Err(Unclear::Exponent);
+                }
                 let whole = number
                     .split_once('.')
                     .filter(|it| it.1.bytes().all(|it| it == b'0'))
@@ -343,7 +395,7 @@ impl Reading {
                 plain(ValueRef::Real(trimmed.parse().or(Err(Unclear::NoNumber))?))
             }
             Kind::Number => plain(ValueRef::Real(float(&number()?)?)),
-            Kind::Decimal => Ok(Cell::Text(number()?.into_owned())),
+            Kind::Decimal => Ok(Cell::Text(number()?)),
             Kind::Bytes | Kind::Any
                 if let Some(bytes) =
                     trimmed.strip_prefix(r"\x").and_then(protocol::hex::from_hex) =>
@@ -422,14 +474,10 @@ impl Reading {
         {
             return Ok(self.target.moment(moment)?);
         }
-        let text = match (self.order, ORDERS.map(|it| date(cell, it))) {
-            (Some(order), [dmy, mdy]) => {
-                if order == DateOrder::Dmy {
-                    dmy
-                } else {
-                    mdy
-                }
-            }
+
+        let cell = with_century(cell, self.order, self.first_year)?;
+        let text = match (self.order, ORDERS.map(|it| date(&cell, it))) {
+            (Some(order), _) => date(&cell, order),
             (None, [Some(dmy), Some(mdy)]) if dmy != mdy => return Err(Unclear::Order),
             (None, [dmy, mdy]) => dmy.or(mdy),
         };
@@ -472,7 +520,10 @@ mod tests {
             (&["1.234", "7"], Err(Unclear::Separator)),
             (&["12,34,56"], Err(Unclear::NoNumber)),
             (&["-"], Err(Unclear::NoNumber)),
-            (&["5 €"], Err(Unclear::NoNumber)),
+            (&["5 €"], Ok("5")),
+            (&["($1,234)", "$0.50"], Ok("-1234")),
+            (&["1.234-", "30,50- EUR"], Ok("-1234")),
+            (&["1.234E+03"], Ok("1.234E+03")),
         ] {
             assert_eq!(
                 first(Kind::Decimal, cells),
@@ -486,10 +537,22 @@ mod tests {
             ("t", Ok(1)),
             ("f", Ok(0)),
             ("1,234,567", Ok(1_234_567)),
-            ("1.23457E+11", Err(Unclear::NoInteger)),
+            ("1.23457E+11", Err(Unclear::Exponent)),
             ("9223372036854775808", Err(Unclear::NoInteger)),
         ] {
             assert_eq!(first(Kind::Integer, &[cell]), expected.map(|it: i64| it.into()), "{cell}");
+        }
+    }
+
+    #[test]
+    fn year_of_two_digits_is_within_a_century_from_the_named_one() {
+        for (cell, order, expected) in [
+            ("30.01.26", DateOrder::Dmy, "2026/01/30"),
+            ("1/30/70 1:05 PM", DateOrder::Mdy, "1970/1/30 1:05 PM"),
+            ("69-01-30", DateOrder::Ymd, "2069/01/30"),
+            ("30.01.1926", DateOrder::Dmy, "30.01.1926"),
+        ] {
+            assert_eq!(with_century(cell, Some(order), Some(1970)), Ok(expected.into()));
         }
     }
 
@@ -512,7 +575,7 @@ mod tests {
             (&["1/2/2024", "13/1/2024"], Ok("2024-02-01 00:00:00")),
             (&["1/2/2024", "1/1/2024"], Err(Unclear::Order)),
             (&["31.02.2024"], Err(Unclear::NoDate)),
-            (&["13/1/24"], Err(Unclear::NoDate)),
+            (&["13/1/24", "13/1/2024"], Err(Unclear::Century)),
             (&["45293"], Err(Unclear::NoDate)),
         ] {
             assert_eq!(

@@ -49,6 +49,12 @@ pub struct Choices {
     /// For CSV: how to read a date such as 01/02/2024 [default: as the cells prove]
     #[arg(long, value_name = "ORDER")]
     pub(super) dates: Option<DateOrder>,
+    /// For CSV: the earliest year that two digits can mean. With 1970, the year 69 is 2069 [default: such a date stops the import]
+    #[arg(long, value_name = "YEAR", requires = "dates", value_parser = clap::value_parser!(i16).range(1000..=9900))]
+    pub(super) years_from: Option<i16>,
+    /// For CSV: a column may have amounts in several currencies, and only the numbers are stored
+    #[arg(long)]
+    pub(super) mixed_currencies: bool,
     /// How the program writes its times [default: sqlalchemy in tables that SQLAlchemy has generated, otherwise sqlite]
     #[arg(long, value_name = "SPELLING")]
     pub(super) times: Option<Times>,
@@ -58,7 +64,7 @@ pub struct Choices {
     /// For CSV: the cell that means NULL. An empty cell is then an empty text [default: an empty cell]
     #[arg(long, value_name = "WORD")]
     pub(super) null: Option<String>,
-    /// For CSV and dumps, such as windows-1252 [default: UTF-8 or UTF-16]
+    /// For CSV and dumps, such as windows-1252 [default: UTF-8, UTF-16, or what a dump names]
     #[arg(long, value_name = "NAME")]
     pub(super) encoding: Option<String>,
     /// The places in `without` whose names a file has had.

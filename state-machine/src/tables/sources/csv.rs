@@ -24,6 +24,7 @@ const TITLE_ROWS: usize = 50;
 /// A blob has two digits for each byte.
 const MAX_RECORD_BYTES: usize = 3 * MAX_VALUE_BYTES;
 const EMPTY_LINE: &str = "in a file with one column, PostgreSQL writes an empty line for NULL. Write \"\" into the line if it is a row, or else delete it";
+const TWO_CURRENCIES: &str = "Only the numbers would be stored, so a sum would mix two currencies. If another column has the currency, add --mixed-currencies";
 /// Nothing in a file tells for certain who has written it.
 const WHOSE_APOSTROPHE: &str = "a cell begins with an apostrophe as in '=1+1, which `outrigger sql` adds for spreadsheets. If `outrigger sql` has written the file, add --apostrophes remove. If the apostrophe belongs to the text, add --apostrophes keep";
 
@@ -352,13 +353,24 @@ impl Csv {
             |it: &Use| if let Use::Column { reading, .. } = it { Some(*reading) } else { None };
         let (mut readings, mut rows): (Vec<_>, _) = (self.uses.iter().map(of).collect(), 0);
         let mut first_blank = None;
+        let mut currencies = vec![None::<String>; readings.len()];
         let is_ended = self.read(|record| {
-            for (reading, (cell, _)) in readings.iter_mut().zip(record.cells()) {
+            let columns = readings.iter_mut().zip(&mut currencies);
+            for ((reading, first_currency), (cell, _)) in columns.zip(record.cells()) {
                 if let Some(reading) = reading
                     .as_mut()
                     .filter(|_| !cell.trim().is_empty() && self.null.as_deref() != Some(cell))
                 {
                     reading.learn(without_guard(cell));
+                    if let Some(currency) = reading.currency_of(without_guard(cell))
+                        && let first = first_currency.get_or_insert_with(|| currency.to_owned())
+                        && first != currency
+                        && !choices.mixed_currencies
+                    {
+                        let what =
+                            format!("{cell:?} stands below amounts in {first}. {TWO_CURRENCIES}");
+                        return Err(fault(self.text.line(record.line), what));
+                    }
                     if self.apostrophes.is_none()
                         && reading.takes_apostrophes()
                         && without_guard(cell) != cell
@@ -388,6 +400,7 @@ impl Csv {
                 reading.separator = choices.decimal.or(learnt.separator).or(separator);
                 let is_date = matches!(learnt.target.kind, Kind::Day | Kind::Moment);
                 reading.order = choices.dates.or(learnt.order).or(order.filter(|_| is_date));
+                reading.first_year = choices.years_from;
                 notes.extend(reading.note_on_times());
             }
         }

@@ -5,7 +5,7 @@
 //! | `files`, `choices` | the files of `outrigger import` and their kinds; the tables and columns that they fill |
 //! | `database`, `dump` | a file of SQLite; a dump, which first becomes such a file |
 //! | `postgres`, `arrays` | the output of `pg_dump`; arrays of PostgreSQL as JSON |
-//! | `csv`, `cells`, `json_lines`, `text` | CSV as spreadsheets save it; its numbers and dates; JSON lines; the encoding of all |
+//! | `csv`, `cells`, `currencies`, `json_lines`, `text` | CSV as spreadsheets save it; its numbers and dates; the signs around an amount; JSON lines; the encoding of all |
 //! | `targets`, `times`, `amounts` | what a column of the program takes; the spellings of times; the digits of amounts |
 //! | `triggers` | the searches that would be wrong, because an import fires no trigger |
 //! | `past` | the rows that `outrigger bring-back` takes from a past moment |
@@ -17,6 +17,7 @@ mod arrays;
 mod cells;
 mod choices;
 mod csv;
+mod currencies;
 mod database;
 mod dump;
 mod files;

@@ -16,6 +16,8 @@ const BUFFER_BYTES: usize = 64 << 10;
 pub(super) const MAX_LINE_BYTES: usize = 64 << 20;
 pub(super) const TOO_LONG: &str = "this row is too long: a row has at most 8 MiB. Keep such values in files, or leave the table out with --without";
 const GLANCE_BYTES: usize = 100;
+/// `pg_dump` names its encoding within so many bytes.
+const HEAD_BYTES: u64 = 4096;
 
 /// A file that is valid in its encoding.
 pub(super) struct Text {
@@ -71,12 +73,29 @@ impl Lines<'_> {
     }
 }
 
+/// Returns the encoding in `SET client_encoding`, for which PostgreSQL has names of its own.
+fn encoding_of_dump(head: &[u8]) -> Option<&'static Encoding> {
+    let head = String::from_utf8_lossy(head);
+    let (_, rest) = head.strip_prefix("--")?.split_once("\nSET client_encoding = '")?;
+    let label = match rest.split_once('\'')?.0 {
+        "WIN866" => "ibm866".to_owned(),
+        "LATIN7" => "iso-8859-13".to_owned(),
+        "LATIN8" => "iso-8859-14".to_owned(),
+        "LATIN9" => "iso-8859-15".to_owned(),
+        "LATIN10" => "iso-8859-16".to_owned(),
+        "UHC" => "euc-kr".to_owned(),
+        "EUC_CN" => "gbk".to_owned(),
+        name => name.replace("WIN", "windows-").replace("KOI8", "koi8-").replace('_', "-"),
+    };
+    Encoding::for_label_no_replacement(label.as_bytes())
+}
+
 impl Text {
-    /// The encoding is that of a byte order mark, or else the one with this `label`, or else UTF-8 or UTF-16.
+    /// The encoding is that of a byte order mark, or else the one with this `label`, or else the one that a dump names, or else UTF-8 or UTF-16.
     pub(super) fn open(path: &Path, name: &str, label: Option<&str>) -> Result<Self, SourceError> {
         let mut head = Vec::new();
         File::open(path)
-            .and_then(|it| it.take(4).read_to_end(&mut head))
+            .and_then(|it| it.take(HEAD_BYTES).read_to_end(&mut head))
             .map_err(unreadable(path))?;
         let unknown = |it| {
             SourceError::Refused(format!(
@@ -91,15 +110,34 @@ impl Text {
                 [0, 1..=255, ..] => Some(UTF_16BE),
                 _ => None,
             });
-        let encoding = known.unwrap_or(UTF_8);
-        let text = Self { path: path.to_owned(), name: name.to_owned(), encoding };
+        let mut text =
+            Self { path: path.to_owned(), name: name.to_owned(), encoding: known.unwrap_or(UTF_8) };
+        if let Some(of_dump) = encoding_of_dump(&head).filter(|it| known.is_none() && *it != UTF_8)
+        {
+            text.take_encoding_of_dump(of_dump)?;
+        }
 
         let Some(line) = text.first_invalid_line()? else { return Ok(text) };
         let what = format!(
             "this is not valid {}. The file may be cut, or have another encoding: name that, as in --encoding windows-1252",
-            encoding.name()
+            text.encoding.name()
         );
         Err(fault(text.line(line), what))
+    }
+
+    /// An editor may have saved the dump as UTF-8, and has then left the line that names the old encoding.
+    fn take_encoding_of_dump(&mut self, named: &'static Encoding) -> Result<(), SourceError> {
+        let is_utf_8 = self.first_invalid_line()?.is_none();
+        let mut bytes = self.read()?.bytes().map_while(Result::ok);
+        if is_utf_8 && bytes.any(|byte| !byte.is_ascii()) {
+            let what = format!(
+                "it names the encoding {0}, but looks like UTF-8. Add --encoding utf-8 or --encoding {0}",
+                named.name()
+            );
+            return Err(fault(&self.name, what));
+        }
+        self.encoding = named;
+        Ok(())
     }
 
     /// The reader of [`Self::read`] would replace invalid bytes without a word.
@@ -140,5 +178,36 @@ impl Text {
 
     pub(super) fn line(&self, number: u64) -> String {
         format!("{}, line {number}", self.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn last_line(encoding: &str, last: &[u8]) -> Result<String, String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let head =
+            format!("--\r\n-- PostgreSQL database dump\r\nSET client_encoding = '{encoding}';\n");
+        std::fs::write(&file, [head.as_bytes(), last].concat()).unwrap();
+        let text = Text::open(file.path(), "menu.sql", None).map_err(|error| error.to_string())?;
+        Ok(text.read().unwrap().lines().last().unwrap().unwrap())
+    }
+
+    #[test]
+    fn dump_is_read_in_the_encoding_that_it_names_unless_an_editor_has_changed_that() {
+        for (encoding, bytes, expected) in [
+            ("WIN1252", &b"caf\xe9"[..], "café"),
+            ("LATIN9", b"5 \xa4", "5 €"),
+            ("LATIN2", b"z\xb3", "zł"),
+            ("KOI8R", b"\xc4\xc1", "да"),
+            ("SJIS", b"\x89\x7e", "円"),
+            ("WIN1252", b"tea", "tea"),
+            ("SQL_ASCII", "café".as_bytes(), "café"),
+        ] {
+            assert_eq!(last_line(encoding, bytes).as_deref(), Ok(expected), "{encoding}");
+        }
+        let error = last_line("WIN1252", "café".as_bytes()).unwrap_err();
+        assert!(error.contains("--encoding utf-8 or --encoding windows-1252"), "{error}");
     }
 }

@@ -38,7 +38,7 @@ use rusqlite::limits::Limit;
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{
     CachedStatement, Connection, Error, ErrorCode, InterruptHandle, OpenFlags, OptionalExtension,
-    Row, ToSql, params_from_iter,
+    Row, StatementStatus, ToSql, params_from_iter,
 };
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
@@ -86,13 +86,15 @@ const MAX_SEMICOLONS: usize = 100;
 /// Most answers fit into this.
 const ANSWER_BYTES: usize = 256;
 const CACHED_STATEMENTS: usize = 256;
+/// The library counts only statements, and one with a long list has megabytes. So its cache is emptied after so many new bytes.
+const CACHED_BYTES: usize = 16 << 20;
 /// The clock is read after this many instructions of SQLite. That stops a series of short statements,
 /// and the [`Alarm`] stops a long one.
 const INSTRUCTIONS: i32 = 10_000;
 /// A WAL with so many pages (16 MB) is copied into the file.
 pub(super) const CHECKPOINT_PAGES: i32 = 4000;
 /// Only a checkpoint or a recovery can keep a connection waiting.
-const BUSY_LIMIT: Duration = Duration::from_secs(10);
+pub(super) const BUSY_LIMIT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Sql {
     pub(super) db: Connection,
@@ -111,6 +113,8 @@ pub(crate) struct Sql {
     /// Notes the writes while the leader runs an entry.
     pub(super) journal: RefCell<Option<Journal>>,
     touched: RefCell<Touched>,
+    /// Of the program's statements that were prepared since the cache was emptied.
+    prepared_bytes: Cell<usize>,
     amounts: RefCell<amounts::Known>,
 }
 
@@ -277,6 +281,7 @@ impl Sql {
             names_last_rowid: Cell::default(),
             journal: RefCell::default(),
             touched: RefCell::default(),
+            prepared_bytes: Cell::default(),
             amounts: RefCell::default(),
         })
     }
@@ -584,6 +589,8 @@ impl Sql {
             }
             if is_new {
                 advice::warn_of_statement(text);
+                let bytes = statement.get_status(StatementStatus::MemUsed).unsigned_abs() as usize;
+                self.prepared_bytes.update(|sum| sum + bytes + prepared.len());
             }
             let denial = self.guard().begin(can_write);
             if let Some(why) = denial {
@@ -608,8 +615,10 @@ impl Sql {
             Ok(rows)
         });
         let (key, touched) = (Touched::key(&prepared), std::mem::take(&mut self.guard().touched));
-        if !self.touched.borrow_mut().note(key, touched, is_new) {
+        let knows_others = self.touched.borrow_mut().note(key, touched, is_new);
+        if !knows_others || self.prepared_bytes.get() > CACHED_BYTES {
             self.db.flush_prepared_statement_cache();
+            self.prepared_bytes.set(0);
         }
         let is_undone = has_savepoint && matches!(outcome, Ok(Err(_)));
         // After the other failures, the whole batch is undone.

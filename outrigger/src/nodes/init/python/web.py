@@ -10,13 +10,15 @@ from fastapi import Body, FastAPI, Header
 from fastapi.responses import FileResponse
 from fastapi.sse import EventSourceResponse
 from outrigger.fastapi import add_error_handlers
+from starlette.middleware.body_limit import RequestBodyLimitMiddleware
 
 from outrigger import AppClient, AsyncAppClient, Unknown
 
 api = FastAPI()
 add_error_handlers(api)
+api.add_middleware(RequestBodyLimitMiddleware, max_body_size=1 << 20)  # A command has no more.
 
-# They find the nodes and their token by themselves. Tests put a `Sandbox` in place of the first.
+# They find the nodes and their token by themselves. Tests replace them with a `Sandbox`.
 client = AppClient()
 live = AsyncAppClient()
 
