@@ -101,6 +101,11 @@ mod calls {
         _ = fadvise(file, from, NonZero::new(bytes), Advice::DontNeed);
     }
 
+    /// Takes the space for a part beyond the end of a file, if its file system can.
+    pub fn reserve_space(file: &File, from: u64, bytes: u64) {
+        _ = fallocate(file, FallocateFlags::KEEP_SIZE, from, bytes);
+    }
+
     /// Frees the space of a part of a file, if its file system can.
     pub fn punch_hole(file: &File, from: u64, bytes: u64) {
         _ = fallocate(file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, from, bytes);
@@ -162,6 +167,8 @@ mod calls {
     }
 
     pub fn drop_from_cache(_: &File, _: u64, _: u64) {}
+
+    pub fn reserve_space(_: &File, _: u64, _: u64) {}
 
     pub fn punch_hole(_: &File, _: u64, _: u64) {}
 }

@@ -6,6 +6,9 @@ import hmac
 import http.server
 import json
 import os
+import re
+import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -19,6 +22,7 @@ import pytest
 from fastapi import FastAPI, WebSocket
 from outrigger._functions.refusals import named_refusal, refusal
 from outrigger.fastapi import add_error_handlers
+from support.cluster import harness
 from support.pages import blocks
 
 import outrigger
@@ -129,8 +133,8 @@ def test_error_closes_a_websocket(error: Exception, code: int) -> None:
     add_error_handlers(api)
 
     @api.websocket("/")
-    async def fails(socket: WebSocket) -> None:
-        await socket.accept()
+    async def fails(link: WebSocket) -> None:
+        await link.accept()
         raise error
 
     async def receive() -> dict[str, Any]:
@@ -148,7 +152,7 @@ def test_error_closes_a_websocket(error: Exception, code: int) -> None:
 def test_huge_exponent_is_the_mistake_of_the_visitor() -> None:
     with Sandbox(app) as sandbox:
         assert sandbox.query(total, Decimal("1e3")) == 19_990
-        with pytest.raises(outrigger.InvalidArguments, match="more than 25000 digits"):
+        with pytest.raises(outrigger.InvalidValue, match="more than 25000 digits"):
             sandbox.query(total, Decimal("1e999999"))
 
 
@@ -211,6 +215,43 @@ def test_site_of_init_passes_its_tests(tmp_path: Path) -> None:
     test = [sys.executable, "-m", "unittest"]
     said = subprocess.run(test, cwd=tmp_path, stderr=subprocess.PIPE, text=True, check=False)
     assert (said.returncode, "Ran 5 tests" in said.stderr) == (0, True), said.stderr
+
+
+def listens(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@pytest.mark.first_python
+def test_detached_web_server_ends_with_its_supervisor(tmp_path: Path) -> None:
+    def run(*words: str) -> tuple[int, str]:
+        command = ["outrigger", *words, "--data=data"]
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+        return done.returncode, done.stdout + done.stderr
+
+    def start(*server: str) -> tuple[int, str]:
+        settings = {"program": [sys.executable, "app.py"], "web": [sys.executable, *server]}
+        lines = [f"{name} = {json.dumps(words)}\n" for name, words in settings.items()]
+        (tmp_path / "outrigger.toml").write_text("".join(lines))
+        return run("dev", "--detach", f"--web={port}", "--nodes=1", f"--port-base={base}")
+
+    subprocess.run(["outrigger", "init", tmp_path], check=True)
+    with contextlib.ExitStack() as stack:
+        base = harness.reserve_ports(stack)
+        port = base + 9
+        stack.callback(run, "stop")
+
+        code, said = start("-c", "raise SystemExit('no bank')")
+        assert (code, "no bank" in said, listens(base + 3)) == (1, True, False), said
+
+        server = ["-m", "http.server", "--bind", "$HOST", "$PORT"]
+        assert (start(*server)[0], listens(port)) == (0, True)
+        assert (run("stop")[0], listens(port)) == (0, False)
+
+        assert start(*server)[0] == 0
+        (supervisor,) = re.findall(r"supervisor: process (\d+)", run("ps")[1])
+        os.kill(int(supervisor), signal.SIGKILL)
+        harness.until("the server has ended", lambda: not listens(port))
 
 
 @contextlib.contextmanager

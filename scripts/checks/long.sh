@@ -169,7 +169,10 @@ long_web_service() {
 }
 
 long_proxies() {
+  local PATH=$PATH
   install_nginx && install_caddy
+  # The curl of Debian 12 loses an answer over HTTP/2 that comes before the end of its upload.
+  if from_conda curl curl; then PATH=$(realpath "$target")/curl/bin:$PATH; fi
   lacks nginx proxies || lacks caddy proxies || lacks chromium proxies || lacks "${NEW_NODE:-NEW_NODE}/node" proxies && return
   unpack_from_debian debian-caddy caddy && OLD_CADDY=$(realpath "$target")/debian-caddy/usr/bin/caddy scenario proxies
 }

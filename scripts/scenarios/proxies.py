@@ -2,7 +2,7 @@
 """The sites of `outrigger init --web` behind the manual's proxies, with careless visitors and many tabs.
 
 Fails unless a body that is too long gets 413 within a second, no page of another visitor takes a
-second meanwhile, and eight tabs of a browser work. Needs caddy, nginx, chromium, curl and openssl.
+second meanwhile, and eight tabs of a browser work. Needs caddy, nginx, chromium, openssl and curl 8.
 NEW_NODE names the directory of a Node.js that runs TypeScript, and OLD_CADDY is Debian's Caddy.
 """
 

@@ -6,8 +6,11 @@ const { net } = require('./builtins.js');
 const VARIABLE = 'FORWARDED_ALLOW_IPS';
 const OF_PROXIES = /^(forwarded|x-forwarded-.*|x-real-ip)$/;
 
-/** A server for both families sees 10.0.0.9 as ::ffff:10.0.0.9. @param {string} address */
-const plain = (address) => address.trim().replace(/^::ffff:(?=.*\.)/i, '');
+/**
+ * A server for both families sees 10.0.0.9 as ::ffff:10.0.0.9, and some load balancers add the port.
+ * @param {string} address
+ */
+const plain = (address) => address.trim().replace(/^(?:::ffff:)?([\d.]+\.\d+)(?::\d+)?$/i, '$1');
 
 /** @param {string} address */
 const familyOf = (address) => (net.isIPv6(address) ? 'ipv6' : 'ipv4');
@@ -34,15 +37,17 @@ function readProxies() {
  */
 function trueHeaders({ headers, socket }, isProxy) {
   const peer = plain(socket.remoteAddress ?? '');
-  const isBelieved = (/** @type {string} */ name) => !OF_PROXIES.test(name) || isProxy(peer);
-  const kept = Object.fromEntries(Object.entries(headers).filter(([name]) => isBelieved(name)));
-  const list = (/** @type {string} */ name) => `${kept[name] ?? ''}`.split(',').map(plain);
+  const told = isProxy(peer) ? headers : {};
+  const list = (/** @type {string} */ name) => `${told[name] ?? ''}`.split(',').map(plain);
 
   // Each proxy appends the address that it sees. What stands before the last stranger may be invented.
   const path = [...list('x-forwarded-for').filter(Boolean), peer];
   const visitor = path.filter((address) => !isProxy(address)).at(-1) ?? path[0];
   const scheme = list('x-forwarded-proto').at(-1) === 'https' ? 'https' : 'http';
-  return { ...kept, 'x-forwarded-for': visitor, 'x-forwarded-proto': scheme };
+
+  // A proxy passes the other headers of this kind on as the visitor has written them.
+  const kept = Object.entries(headers).filter(([name]) => !OF_PROXIES.test(name));
+  return { ...Object.fromEntries(kept), 'x-forwarded-for': visitor, 'x-forwarded-proto': scheme };
 }
 
 module.exports = { readProxies, trueHeaders };

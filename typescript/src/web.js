@@ -162,7 +162,8 @@ async function runChecks(trusted, request) {
   for (const [name, check] of Object.entries(trusted)) {
     own[name] = await check(request);
     // A lookup that has found nothing must not pass for a visitor. SQL says false as 0.
-    if (!own[name]) throw new BadRequest(401, 'log in first');
+    const isEmptyList = Array.isArray(own[name]) && !own[name].length;
+    if (!own[name] || isEmptyList) throw new BadRequest(401, 'log in first');
   }
   return own;
 }

@@ -125,7 +125,7 @@ test('handler that would let a browser choose a trusted argument is refused', ()
 
 test('check that finds nothing admits nobody', async (t) => {
   const shop = sandbox(t);
-  for (const found of [undefined, null, '', false, 0, 0n, Number.NaN]) {
+  for (const found of [undefined, null, '', false, 0, 0n, Number.NaN, []]) {
     const { post } = await serve(t, shop, { ...options, trusted: { user: async () => found } });
     assert.equal((await post('call/buy')).status, 401, `${found}`);
   }
@@ -255,12 +255,12 @@ test('headers of a proxy count only from its address', async (t) => {
 
   const headers = {
     Host: 'shop',
-    'X-Forwarded-For': '192.0.2.1, 192.0.2.7, 10.0.0.9',
+    'X-Forwarded-For': '192.0.2.1, 192.0.2.7:4711, 10.0.0.9',
     'X-Forwarded-Proto': 'https',
     'X-Forwarded-Host': 'other',
   };
   for (const [localAddress, seen] of [
-    ['127.0.0.5', 'https://shop/ 192.0.2.7 other'],
+    ['127.0.0.5', 'https://shop/ 192.0.2.7 null'],
     ['127.0.0.6', 'http://shop/ 127.0.0.6 null'],
   ]) {
     const request = http.get({ host: '127.0.0.1', port: server.port, localAddress, headers });

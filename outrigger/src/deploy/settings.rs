@@ -232,6 +232,7 @@ mod tests {
             ("hosts = ['a']\nweb = ['w']\nweb_health = '/a b'", "the path of a URL"),
             ("hosts = ['a']\nweb = ['w']\nweb_proxies = ['proxy']", "only addresses and networks"),
             ("hosts = ['a']\nweb = ['w']\nweb_proxies = ['10.0.0.9/24']", "only addresses"),
+            ("hosts = ['a']\nweb = ['w']\nweb_proxies = ['0.0.0.0/0']", "of your proxies"),
             ("hosts = ['a']\n[node]\nbind = '::'", "[node] has bind"),
         ] {
             let error = Settings::parse(&format!("{START}{rest}"), Path::new(FILE)).unwrap_err();

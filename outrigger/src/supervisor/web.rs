@@ -81,10 +81,12 @@ impl Web {
     pub(crate) fn behind(self, proxies: &[String]) -> Result<Self> {
         for proxy in proxies {
             // uvicorn would take anything else for the path of a socket, and trust nobody.
-            let is_network = proxy.parse::<IpNet>().is_ok_and(|net| net == net.trunc());
+            // If each address were a proxy, each visitor could choose one.
+            let is_network =
+                proxy.parse::<IpNet>().is_ok_and(|net| net == net.trunc() && net.prefix_len() > 0);
             ensure!(
                 is_network || proxy.parse::<IpAddr>().is_ok(),
-                r#"web_proxies has {proxy:?}, but takes only addresses and networks, such as "10.0.0.9" and "10.0.0.0/24""#
+                r#"web_proxies has {proxy:?}, but takes only addresses and networks of your proxies, such as "10.0.0.9" and "10.0.0.0/24""#
             );
         }
         Ok(Self { proxies: proxies.to_vec(), ..self })

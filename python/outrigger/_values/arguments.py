@@ -26,7 +26,7 @@ read_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _SIMPLE = {int, str, bool, type(None)}  # Each value of such a type arrives as it is.
 _RESULT = "return"  # No argument has this name.
 _MAX_DIGITS = 25_000  # Of an amount in SQL. Far beyond that, Python's arithmetic overflows.
-_HUGE_EXPONENT = re.compile(rb"e[+-]?\d{5,}[\"\s,\]}]")
+_HUGE_EXPONENT = re.compile(rb"e[+-]?[\d_]{5,}[\"\s,\]}]")
 
 
 class InvalidValue(Refused):

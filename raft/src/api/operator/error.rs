@@ -126,7 +126,7 @@ pub(crate) enum Unbraked {
     )]
     NotStarted,
     #[error(
-        "the bucket has not taken the note that stops the successor, so this cluster stays stopped. Try again when the bucket works. \
+        "the bucket has not confirmed the note that stops the successor, so this cluster stays stopped. The successor may stop, too, so repeat this command when the bucket works. \
          If that bucket is gone for good, restart the nodes without the setting `archive` first"
     )]
     NoReversal,

@@ -1,7 +1,7 @@
 //! Decides when a process of a program with tables is replaced, before its leak hurts.
 //!
-//! Such a process has no state, so nothing is lost with it. One that has used up half of its files, of the local ports or of the room in its cgroup
-//! is replaced at once. Any other that has grown is replaced at most once in ten minutes, because its successor may need as much memory.
+//! Such a process has no state, so nothing is lost with it. One that has used up half of its files or of the local ports is replaced at once.
+//! One that has grown is replaced at most once in ten minutes, because its successor may need as much memory, unless its cgroup is nearly full.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,6 +16,9 @@ use crate::tables::Replaced;
 const MEMORY_PAUSE: Duration = Duration::from_mins(10);
 /// Less is no leak, and to replace the process would not help a full cgroup.
 const LEAST_GROWTH_BYTES: u64 = 32 << 20;
+
+/// A process that has grown by so many times what its cgroup has left is about to be killed.
+const NEAR_END_OF_ROOM: u64 = 5;
 
 /// The place of a process, which its successors keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -75,12 +78,14 @@ impl RecyclePolicy {
                 is_urgent: 4 * opened_files >= 3 * free_files,
             });
         }
-        if let Some(free_bytes) = free_bytes
-            && grown_bytes >= free_bytes.max(LEAST_GROWTH_BYTES)
-        {
+        let has_used = |times: u64| {
+            free_bytes.is_some_and(|free| {
+                grown_bytes >= free.saturating_mul(times).max(LEAST_GROWTH_BYTES)
+            })
+        };
+        if has_used(NEAR_END_OF_ROOM) {
             return Some(RecycleReason { leak: Leak::Memory, is_urgent: true });
-        }
-        if grown_bytes < self.most_growth_bytes {
+        } else if grown_bytes < self.most_growth_bytes && !has_used(1) {
             return None;
         }
 
@@ -113,18 +118,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn process_that_has_taken_half_of_the_room_in_its_cgroup_is_replaced_each_time() {
+    fn half_of_the_room_in_a_cgroup_is_a_reason_once_and_nearly_all_of_it_each_time() {
         let (recycling, now) = (RecyclePolicy::new(256), Instant::now());
         let judge = |grown_mib: u64, free_mib: u64| {
             let (grown_bytes, free_bytes) = (grown_mib << 20, Some(free_mib << 20));
             let usage = Usage { grown_bytes, free_bytes, ..Usage::default() };
             recycling.judge(WorkerSlot::Commands, usage, now)
         };
-        let urgent = RecycleReason { leak: Leak::Memory, is_urgent: true };
+        let reason = |is_urgent| RecycleReason { leak: Leak::Memory, is_urgent };
 
-        assert_eq!([judge(79, 80), judge(31, 0), judge(80, 80)], [None, None, Some(urgent)]);
-        recycling.note_replaced(WorkerSlot::Commands, urgent, now);
-        assert_eq!(judge(80, 80), Some(urgent));
+        assert_eq!([judge(79, 80), judge(31, 0), judge(80, 80)], [None, None, Some(reason(false))]);
+        recycling.note_replaced(WorkerSlot::Commands, reason(false), now);
+        assert_eq!([judge(130, 30), judge(135, 25)], [None, Some(reason(true))]);
     }
 
     #[test]

@@ -92,10 +92,11 @@ impl Database {
         !is_gone
     }
 
-    /// Returns the present file, for reads and syncs past SQLite.
+    /// Returns the present file, for reads, syncs and reservations past SQLite.
     pub(super) fn open_file(&self) -> io::Result<Arc<File>> {
         let mut file = locked(&self.file);
-        let open = file.take().map_or_else(|| File::open(&self.path).map(Arc::new), Ok)?;
+        let open = || File::options().read(true).write(true).open(&self.path).map(Arc::new);
+        let open = file.take().map_or_else(open, Ok)?;
         Ok(Arc::clone(file.insert(open)))
     }
 }

@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use checked_pages::PAGE_BYTES;
+use protocol::internal::system::reserve_space;
+
 use super::Database;
 use crate::os::mutex::locked;
 use crate::tables::sql::{BUSY_LIMIT, CHECKPOINT_PAGES, FILE, Sql, free_bytes};
@@ -149,23 +152,39 @@ impl Database {
 
     /// Whether the WAL has grown, and the disk has little room for more.
     pub(super) fn lacks_room_for_wal(&self) -> bool {
-        self.is_disk_short_beside(USUAL_WAL_BYTES)
+        self.wal_bytes() > USUAL_WAL_BYTES && self.is_disk_short()
     }
 
-    fn is_disk_short_beside(&self, wal_bytes: u64) -> bool {
-        let wal = self.path.with_file_name(format!("{FILE}-wal"));
-        wal.metadata().is_ok_and(|wal| wal.len() > wal_bytes)
-            && free_bytes(&self.path).is_some_and(|free| free < LEAST_FREE_BYTES)
+    fn wal_bytes(&self) -> u64 {
+        self.path.with_file_name(format!("{FILE}-wal")).metadata().map_or(0, |wal| wal.len())
+    }
+
+    fn is_disk_short(&self) -> bool {
+        free_bytes(&self.path).is_some_and(|free| free < LEAST_FREE_BYTES)
     }
 
     /// Shrinks a WAL that has filled the disk, if its readers have ended. The next commit would do that, but a full disk admits none.
     pub(crate) fn give_room_back(&self, writer: &Sql) -> rusqlite::Result<()> {
-        if !writer.db.is_autocommit() || !self.is_disk_short_beside(NEEDED_WAL_BYTES) {
+        if !writer.db.is_autocommit() || self.wal_bytes() <= NEEDED_WAL_BYTES {
             return Ok(());
         }
-        writer.db.busy_timeout(Duration::ZERO)?;
-        shrink(writer);
-        writer.db.busy_timeout(BUSY_LIMIT)
+
+        // The WAL goes only when the file has its new pages, too. So their room is taken while there is some.
+        let pages: u32 = writer.own("PRAGMA page_count")?.query_one([], |row| row.get(0))?;
+        if let Ok(file) = self.open_file()
+            && let Ok(now) = file.metadata()
+            && let Some(growth @ 1..) =
+                (u64::from(pages) * PAGE_BYTES as u64).checked_sub(now.len())
+        {
+            reserve_space(&file, now.len(), growth);
+        }
+
+        if self.is_disk_short() {
+            writer.db.busy_timeout(Duration::ZERO)?;
+            shrink(writer);
+            writer.db.busy_timeout(BUSY_LIMIT)?;
+        }
+        Ok(())
     }
 }
 

@@ -77,7 +77,7 @@ pub(super) enum Unclear {
     )]
     NoInteger,
     #[error(
-        "has an exponent, so a spreadsheet may have cut its digits. Format the column as a number without decimals, or as text, and save the file again"
+        "has an exponent, so a spreadsheet may have cut its digits. Format the column as a number or as text, and save the file again"
     )]
     Exponent,
     #[error(
@@ -141,6 +141,13 @@ fn number(cell: &str, separator: DecimalSeparator) -> Option<Cow<'_, str>> {
         format!("{sign}{whole}{}{fraction}{exponent}", if fraction.is_empty() { "" } else { "." })
             .into(),
     )
+}
+
+/// Whether a number looks as spreadsheets write one of more than 11 digits: with an exponent in place of its last digits.
+fn is_shortened(number: &str) -> bool {
+    let Some((digits, exponent)) = number.split_once(['e', 'E']) else { return false };
+    let places = digits.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+    exponent.parse().is_ok_and(|exponent: usize| exponent >= 11 && exponent > places)
 }
 
 /// Returns the digits of a number, without its exponent and without the zeros at both ends.
@@ -327,8 +334,9 @@ impl Reading {
                 self.order = proven(ORDERS, |it| date(cell, it).is_some());
             }
             Kind::Text | Kind::Any if !self.has_other_text => {
+                let whole = with_century(cell, self.order, self.first_year).unwrap_or(cell.into());
                 self.has_other_text =
-                    is_iso(cell) || ORDERS.iter().all(|it| date(cell, *it).is_none());
+                    is_iso(cell) || ORDERS.iter().all(|it| date(&whole, *it).is_none());
             }
             Kind::Integer
             | Kind::Number
@@ -395,7 +403,10 @@ impl Reading {
                 plain(ValueRef::Real(trimmed.parse().or(Err(Unclear::NoNumber))?))
             }
             Kind::Number => plain(ValueRef::Real(float(&number()?)?)),
-            Kind::Decimal => Ok(Cell::Text(number()?)),
+            Kind::Decimal => Some(number()?)
+                .filter(|it| !is_shortened(it))
+                .map(Cell::Text)
+                .ok_or(Unclear::Exponent),
             Kind::Bytes | Kind::Any
                 if let Some(bytes) =
                     trimmed.strip_prefix(r"\x").and_then(protocol::hex::from_hex) =>
@@ -415,9 +426,9 @@ impl Reading {
             Kind::Text | Kind::Any
                 if !self.has_other_text && self.order != Some(DateOrder::Text) =>
             {
-                Ok(Cell::Text(
-                    date(trimmed, self.order.ok_or(Unclear::DateInText)?).ok_or(Unclear::NoDate)?,
-                ))
+                let order = self.order.ok_or(Unclear::DateInText)?;
+                let whole = with_century(trimmed, self.order, self.first_year)?;
+                Ok(Cell::Text(date(&whole, order).ok_or(Unclear::NoDate)?))
             }
             Kind::Text if !self.target.prefers_numbers => plain(cell.into()),
             Kind::Text | Kind::Any
@@ -524,6 +535,7 @@ mod tests {
             (&["($1,234)", "$0.50"], Ok("-1234")),
             (&["1.234-", "30,50- EUR"], Ok("-1234")),
             (&["1.234E+03"], Ok("1.234E+03")),
+            (&["4.00001E+15"], Err(Unclear::Exponent)),
         ] {
             assert_eq!(
                 first(Kind::Decimal, cells),
@@ -592,6 +604,7 @@ mod tests {
         }
         assert_eq!(first(Kind::Day, &["1.2.2024 0:00"]), Ok("2024-02-01".to_owned().into()));
         assert_eq!(first(Kind::Day, &["1.2.2024 9:00"]), Err(Unfit::TimeOfDay.into()));
+        assert_eq!(first(Kind::Text, &["13.1.24"]), Ok("13.1.24".to_owned().into()));
         assert_eq!(first(Kind::Text, &["13.1.2024"]), Err(Unclear::DateInText));
         assert_eq!(first(Kind::Text, &["13.1.2024", "soon"]), Ok("13.1.2024".to_owned().into()));
     }

@@ -243,9 +243,11 @@ impl Csv {
                 }
                 columns.push(column.name.clone());
                 let target = Target::of((schema, table), column, choices.times)?;
+                let mut reading = Reading::new(target, choices.times.is_some());
+                (reading.order, reading.first_year) = (choices.dates, choices.years_from);
                 Use::Column {
                     name: column.name.clone(),
-                    reading: Reading::new(target, choices.times.is_some()),
+                    reading,
                     is_required: column.is_required,
                     is_key: table.key.contains(&column.name),
                 }
@@ -397,10 +399,11 @@ impl Csv {
         for (it, learnt) in self.uses.iter_mut().zip(readings) {
             if let (Use::Column { reading, .. }, Some(learnt)) = (it, learnt) {
                 *reading = learnt;
-                reading.separator = choices.decimal.or(learnt.separator).or(separator);
+                // Each currency can bring the marks of its own country.
+                let proven = learnt.separator.or(separator).filter(|_| !choices.mixed_currencies);
+                reading.separator = choices.decimal.or(proven);
                 let is_date = matches!(learnt.target.kind, Kind::Day | Kind::Moment);
-                reading.order = choices.dates.or(learnt.order).or(order.filter(|_| is_date));
-                reading.first_year = choices.years_from;
+                reading.order = learnt.order.or(order.filter(|_| is_date));
                 notes.extend(reading.note_on_times());
             }
         }

@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 
 /// A sign for cents is missing on purpose.
-const SIGNS: &str = "$£¥€₹₽₩₪₺₫₴₦₱฿₸₾₡₲円元￥";
+const SIGNS: &str = "$ £ ¥ € ₹ ₽ ₩ ₪ ₺ ₫ ₴ ₦ ₱ ฿ ₸ ₾ ₡ ₲ 円 元 ￥";
+/// Any letters before a sign would also admit M€, which is millions.
+const OF_COUNTRIES: &str = "A$ AU$ C$ CA$ HK$ MX$ NT$ NZ$ R$ S$ US$ E£ CN¥ JP¥";
 const WORDS: &str = "Fr Fr. Ft Kč R RM Rp Rs Rs. SFr. kr kr. lei zł лв. руб. грн";
 /// Of ISO 4217. Any three letters would also admit MIO and TSD, which multiply the number.
 const CODES: &str = "AED AFN ALL AMD ANG AOA ARS AUD AWG AZN BAM BBD BDT BGN BHD BIF BMD BND BOB BRL BSD BTN BWP BYN BZD CAD CDF CHF \
@@ -21,10 +23,8 @@ pub(super) struct Bare<'a> {
 }
 
 fn is_currency(word: &str) -> bool {
-    // As in US$ and R$.
-    let sign = word.trim_start_matches(|it: char| it.is_ascii_uppercase());
-    sign.chars().count() == 1 && SIGNS.contains(sign) && word.len() - sign.len() <= 2
-        || WORDS.split(' ').chain(CODES.split(' ')).any(|it| it == word)
+    let lists = [SIGNS, OF_COUNTRIES, WORDS, CODES];
+    lists.iter().flat_map(|list| list.split(' ')).any(|it| it == word)
 }
 
 fn is_sign(letter: char) -> bool {
@@ -61,6 +61,8 @@ pub(super) fn bare(cell: &str) -> Option<Bare<'_>> {
     let signs = |side: &str| side.chars().filter(|it| is_sign(*it)).collect::<String>();
     let is_negative = match (signs(before).as_str(), signs(after).as_str()) {
         ("", "" | "+") | ("+", "") => false,
+        // An invoice in Japan ends its amount with a dash.
+        ("", _) if currency.is_some_and(|word| word.contains(['¥', '￥', '円'])) => return None,
         ("(", ")") | ("-" | "\u{2212}" | "\u{2013}", "") | ("", "-" | "\u{2212}") => true,
         _ => return None,
     };
@@ -97,8 +99,8 @@ mod tests {
     #[test]
     fn anything_that_could_change_the_value_is_no_number() {
         for cell in [
-            "-", "(-5)", "-5-", "(5", "5)", "5 MIO", "5k", "5 %", "5¢", "5 CR", "$5 USD", "30,-",
-            "Fr. 30.-", "€",
+            "-", "(-5)", "-5-", "(5", "5)", "5 MIO", "5k", "5 M€", "¥500-", "5 %", "5¢", "5 CR",
+            "$5 USD", "30,-", "Fr. 30.-", "€",
         ] {
             assert_eq!(bare(cell), None, "{cell}");
         }

@@ -1,0 +1,104 @@
+"""What a limit has stopped comes back by itself, and no cache takes the room."""
+
+import contextlib
+import json
+import re
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+from urllib.error import HTTPError, URLError
+from urllib.request import urlopen
+
+import pytest
+from support.cluster import dev, harness
+
+pytestmark = pytest.mark.first_python
+
+PROGRAM = """
+import pathlib, time
+from outrigger import App, Reader, Transaction
+
+app = App("notes", {"1": "CREATE TABLE notes (id INTEGER PRIMARY KEY, text BLOB)"})
+
+@app.command
+def edit(tx: Transaction, number: int) -> None:
+    # Each other note is a new row, which needs room in the WAL, and later in the file.
+    values = number if number % 2 else 0, number % 10
+    tx.sql("REPLACE INTO notes VALUES (?, printf('%.2000000c', char(48 + ?)))", *values)
+
+@app.query
+def report(db: Reader, folder: str) -> None:
+    db.sql("SELECT count(*) FROM notes")
+    pathlib.Path(folder, "begun").touch()
+    while not pathlib.Path(folder, "end").exists():
+        time.sleep(0.05)
+
+@app.query
+def among(db: Reader, length: int) -> int:
+    return db.one(int, "SELECT count(*) FROM notes WHERE id IN (?)", [*range(length)])
+
+@app.query
+def long_statement(db: Reader, number: int) -> int:
+    return db.one(int, f"SELECT length(:name || '{'a' * 1_000_000}{number}')", {"name": ""})
+
+app.run()
+"""
+
+
+def post(address: str, route: str, **arguments: Any) -> int:
+    try:
+        with urlopen(f"http://{address}/v1/{route}", json.dumps(arguments).encode()) as answer:
+            return int(answer.status)
+    except HTTPError as error:
+        return error.code
+    except URLError:
+        return 0
+
+
+def memory_mib(folder: Path) -> int:
+    """Of the state machine and the processes of its program."""
+    table = subprocess.check_output(["outrigger", f"--data={folder / 'data'}", "ps"], text=True)
+    (pid,) = re.findall(r"state-machine +(\d+)", table)
+    sizes = subprocess.check_output(["ps", "-o", "rss=", "--pid", pid, "--ppid", pid], text=True)
+    return sum(map(int, sizes.split())) >> 10
+
+
+def test_long_statements_do_not_fill_the_memory(tmp_path: Path) -> None:
+    (tmp_path / "app.py").write_text(PROGRAM)
+    with dev(tmp_path, tmp_path / "app.py") as (address, _):
+        assert post(address, "query/among", length=30_000) == 200
+        before_mib = memory_mib(tmp_path)
+        for number in range(60):
+            assert post(address, "query/among", length=30_001 + number) == 200
+            assert post(address, "query/long_statement", number=number) == 200
+        assert memory_mib(tmp_path) - before_mib < 80
+
+
+def test_writes_resume_when_the_report_that_has_filled_the_disk_has_ended(tmp_path: Path) -> None:
+    (tmp_path / "app.py").write_text(PROGRAM)
+    (tmp_path / "disk").mkdir()
+    on_small_disk = ["unshare", "--mount", "sh", "-c"]
+    on_small_disk += ['mount -t tmpfs -o size=300m tmpfs disk && exec "$@"', "sh"]
+    if subprocess.run([*on_small_disk, "true"], cwd=tmp_path, check=False).returncode:
+        pytest.skip("a small disk: only root can mount one")
+
+    with contextlib.ExitStack() as stack:
+        base = harness.reserve_ports(stack)
+        start = ["outrigger", "dev", "--data=disk/data", "--nodes=1", f"--port-base={base}"]
+        start += ["--", sys.executable, "app.py"]
+        node = stack.enter_context(subprocess.Popen([*on_small_disk, *start], cwd=tmp_path))
+        stack.callback(node.terminate)
+        address = f"127.0.0.1:{base + 3}"
+        harness.until("it takes writes", lambda: post(address, "call/edit", number=0) == 200)
+
+        threads = stack.enter_context(ThreadPoolExecutor())
+        stack.callback((tmp_path / "end").touch)
+        report = threads.submit(post, address, "query/report", folder=str(tmp_path))
+        harness.until("the report reads", (tmp_path / "begun").exists)
+        assert 507 in (post(address, "call/edit", number=number) for number in range(1, 400))
+
+        (tmp_path / "end").touch()
+        report.result()
+        harness.until("writes resume", lambda: post(address, "call/edit", number=0) == 200)
