@@ -185,12 +185,12 @@ impl Text {
 mod tests {
     use super::*;
 
-    fn last_line(encoding: &str, last: &[u8]) -> Result<String, String> {
+    fn last_line(encoding: &str, last: &[u8]) -> Result<String, SourceError> {
         let file = tempfile::NamedTempFile::new().unwrap();
         let head =
             format!("--\r\n-- PostgreSQL database dump\r\nSET client_encoding = '{encoding}';\n");
         std::fs::write(&file, [head.as_bytes(), last].concat()).unwrap();
-        let text = Text::open(file.path(), "menu.sql", None).map_err(|error| error.to_string())?;
+        let text = Text::open(file.path(), "menu.sql", None)?;
         Ok(text.read().unwrap().lines().last().unwrap().unwrap())
     }
 
@@ -205,9 +205,9 @@ mod tests {
             ("WIN1252", b"tea", "tea"),
             ("SQL_ASCII", "café".as_bytes(), "café"),
         ] {
-            assert_eq!(last_line(encoding, bytes).as_deref(), Ok(expected), "{encoding}");
+            assert_eq!(last_line(encoding, bytes).unwrap(), expected, "{encoding}");
         }
-        let error = last_line("WIN1252", "café".as_bytes()).unwrap_err();
+        let error = last_line("WIN1252", "café".as_bytes()).unwrap_err().to_string();
         assert!(error.contains("--encoding utf-8 or --encoding windows-1252"), "{error}");
     }
 }
