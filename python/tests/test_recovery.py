@@ -5,6 +5,7 @@ import json
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -76,7 +77,9 @@ def test_long_statements_do_not_fill_the_memory(tmp_path: Path) -> None:
         assert memory_mib(tmp_path) - before_mib < 80
 
 
-def test_writes_resume_when_the_report_that_has_filled_the_disk_has_ended(tmp_path: Path) -> None:
+@pytest.fixture
+def small_disk(tmp_path: Path) -> Iterator[tuple[str, int]]:
+    """Yields the address of a node, and a process that sees its disk."""
     (tmp_path / "app.py").write_text(PROGRAM)
     (tmp_path / "disk").mkdir()
     on_small_disk = ["unshare", "--mount", "sh", "-c"]
@@ -92,13 +95,40 @@ def test_writes_resume_when_the_report_that_has_filled_the_disk_has_ended(tmp_pa
         stack.callback(node.terminate)
         address = f"127.0.0.1:{base + 3}"
         harness.until("it takes writes", lambda: post(address, "call/edit", number=0) == 200)
+        yield address, node.pid
 
-        threads = stack.enter_context(ThreadPoolExecutor())
-        stack.callback((tmp_path / "end").touch)
-        report = threads.submit(post, address, "query/report", folder=str(tmp_path))
-        harness.until("the report reads", (tmp_path / "begun").exists)
-        assert 507 in (post(address, "call/edit", number=number) for number in range(1, 400))
 
-        (tmp_path / "end").touch()
-        report.result()
-        harness.until("writes resume", lambda: post(address, "call/edit", number=0) == 200)
+def test_writes_resume_when_the_report_that_has_filled_the_disk_has_ended(
+    small_disk: tuple[str, int], tmp_path: Path
+) -> None:
+    address, _ = small_disk
+    with ThreadPoolExecutor() as threads:
+        threads.submit(post, address, "query/report", folder=str(tmp_path))
+        try:
+            harness.until("the report reads", (tmp_path / "begun").exists)
+            assert 507 in (post(address, "call/edit", number=number) for number in range(1, 400))
+        finally:
+            (tmp_path / "end").touch()
+    harness.until("writes resume", lambda: post(address, "call/edit", number=0) == 200)
+
+
+def test_state_machine_that_has_started_on_a_full_disk_comes_back(
+    small_disk: tuple[str, int],
+) -> None:
+    address, pid = small_disk
+
+    def shell(line: str) -> str:
+        command = ["nsenter", "--mount", "--wd", f"--target={pid}", "sh", "-c", line]
+        return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+    def fills(text: str, words: str) -> bool:
+        """The node gives its reserve up, so the filler goes on."""
+        return text in shell(f"cat /dev/zero >>disk/filler; outrigger --data=disk/data {words}")
+
+    shell("outrigger --data=disk/data stop 1 state-machine")
+    harness.until("raft has no reserve left", lambda: fills("the disk is full", "status"))
+    shell("cat /dev/zero >>disk/filler; outrigger --data=disk/data start 1 state-machine")
+    harness.until("the state machine fails", lambda: fills("ended before", "ps"))
+
+    shell("rm disk/filler")
+    harness.until("writes resume", lambda: post(address, "call/edit", number=0) == 200)

@@ -95,7 +95,7 @@ pub(super) enum Unclear {
     )]
     DateInText,
     #[error(
-        "is no date, or has another order than its file. Save it as YYYY-MM-DD within the years 0001 to 9999, with a zone such as +01:00 if it has one, or add --dates text to keep it"
+        "is no date, or has another order than its file or --dates. Save it as YYYY-MM-DD within the years 0001 to 9999, with a zone such as +01:00 if it has one. Or delete the line if it is no row, or add --dates text to keep it"
     )]
     NoDate,
     #[error(r"is no blob. Write \x and then two hexadecimal digits for each byte")]

@@ -168,7 +168,11 @@ pub(super) fn failure(doing: &'static str) -> impl FnOnce(Error) -> MachineError
         if is_damage(&error) {
             return MachineError::Damaged { doing, what: error.to_string() };
         }
-        let is_full = error.sqlite_error_code() == Some(ErrorCode::DiskFull);
+        // The second code is that of a WAL whose index finds no room, as at a start on a full disk.
+        let is_full = error.sqlite_error().is_some_and(|it| {
+            it.code == ErrorCode::DiskFull
+                || it.extended_code.get() == libsqlite3_sys::SQLITE_IOERR_SHMSIZE
+        });
         let kind = if is_full { io::ErrorKind::StorageFull } else { io::ErrorKind::Other };
         MachineError::Storage { doing, source: io::Error::new(kind, error) }
     }
