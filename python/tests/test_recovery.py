@@ -91,11 +91,13 @@ def small_disk(tmp_path: Path) -> Iterator[tuple[str, int]]:
         base = harness.reserve_ports(stack)
         start = ["outrigger", "dev", "--data=disk/data", "--nodes=1", f"--port-base={base}"]
         start += ["--", sys.executable, "app.py"]
-        node = stack.enter_context(subprocess.Popen([*on_small_disk, *start], cwd=tmp_path))
+        log = tmp_path / "log"
+        output = stack.enter_context(log.open("w"))
+        node = subprocess.Popen([*on_small_disk, *start], cwd=tmp_path, stdout=output)
+        stack.enter_context(node)
         stack.callback(node.terminate)
-        address = f"127.0.0.1:{base + 3}"
-        harness.until("it takes writes", lambda: post(address, "call/edit", number=0) == 200)
-        yield address, node.pid
+        harness.until("the cluster is ready", lambda: "Leader" in log.read_text())
+        yield f"127.0.0.1:{base + 3}", node.pid
 
 
 def test_writes_resume_when_the_report_that_has_filled_the_disk_has_ended(
@@ -121,14 +123,16 @@ def test_state_machine_that_has_started_on_a_full_disk_comes_back(
         command = ["nsenter", "--mount", "--wd", f"--target={pid}", "sh", "-c", line]
         return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 
-    def fills(text: str, words: str) -> bool:
-        """The node gives its reserve up, so the filler goes on."""
-        return text in shell(f"cat /dev/zero >>disk/filler; outrigger --data=disk/data {words}")
+    outrigger, fill = "outrigger --data=disk/data", "cat /dev/zero >>disk/filler"
+    assert post(address, "call/edit", number=0) == 200
+    shell(f"{outrigger} stop 1 state-machine")
+    # `raft` gives its reserve up, so the filler goes on.
+    has_reserve = f"{fill}; ls disk/data/node1/raft"
+    harness.until("raft has no reserve left", lambda: "reserve" not in shell(has_reserve))
 
-    shell("outrigger --data=disk/data stop 1 state-machine")
-    harness.until("raft has no reserve left", lambda: fills("the disk is full", "status"))
-    shell("cat /dev/zero >>disk/filler; outrigger --data=disk/data start 1 state-machine")
-    harness.until("the state machine fails", lambda: fills("ended before", "ps"))
+    # That is enough for the process to start, but not for the index of the WAL.
+    shell(f"{fill}; truncate --size=-20K disk/filler; {outrigger} start 1 state-machine")
+    harness.until("the tables fail", lambda: "ended before" in shell(f"{outrigger} ps"))
 
     shell("rm disk/filler")
     harness.until("writes resume", lambda: post(address, "call/edit", number=0) == 200)

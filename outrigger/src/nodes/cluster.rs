@@ -262,7 +262,9 @@ impl NodeProvider for Cluster {
 
 /// Runs `outrigger supervise`, which `outrigger dev` starts.
 pub(crate) fn supervise(directory: &Path) -> Result<ExitCode> {
-    tracing_subscriber::fmt().with_writer(io::stderr).with_ansi(false).init();
+    // On a full disk, the library would report its failed write to the same file, and panic.
+    let log = tracing_subscriber::fmt().with_writer(io::stderr).log_internal_errors(false);
+    log.with_ansi(false).init();
     if !stop_with_supervisor() {
         return Ok(ExitCode::SUCCESS);
     }
