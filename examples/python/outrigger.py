@@ -2128,6 +2128,9 @@ class _Connection:
 
         with _http().HTTPResponse(_Resumed(beginning, sock), method="POST") as response:
             response.begin()
+            while response.status in (102, 103):  # A proxy can send these before the answer.
+                response.headers = None
+                response.begin()
             body = response.read()
             if response.will_close:
                 self.http.close()
@@ -2141,7 +2144,8 @@ class _Node:
     def __init__(self, url, token, ca_file=None, token_file=None):
         self.tls, self.token_file = ca_file and _trusting(ca_file), token_file
         self.url, self.idle = url, collections.deque()  # Its methods need no lock.
-        self.name, self.path = url.netloc.rpartition("@")[2], url.path.rstrip("/")
+        self.name = url.netloc.rpartition("@")[2]
+        self.path = urllib.parse.quote(url.path.rstrip("/"), safe="/%:!$&'()*+,;=")
         self.may_be_proxy = bool(url.scheme)
         has_secret = token or token_file or url.username
         if has_secret and not url.scheme and not _is_loopback(url.hostname):

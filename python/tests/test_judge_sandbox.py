@@ -208,7 +208,8 @@ def test_judge_knows_each_method_and_argument() -> None:
         return [*inspect.signature(member).parameters] if callable(member) else []
 
     assert arguments(Sandbox, "__init__") == ["self", "app", "now", "data"]
-    for name in {name for name in dir(Sandbox) if not name.startswith("_")} - {"connect", "close"}:
+    own = {"async_client", "close", "connect"}  # The first one only passes `call` and `query` on.
+    for name in {name for name in dir(Sandbox) if not name.startswith("_")} - own:
         assert arguments(Node, name) == arguments(Sandbox, name), name
 
 
