@@ -237,6 +237,7 @@ def visit(site: Site, browser: Any) -> None:
 def main() -> None:
     with begin(argparse.ArgumentParser(description=__doc__), "proxies") as run:
         os.environ["PATH"] = f"{os.environ['NEW_NODE']}:{os.environ['PATH']}"
+        os.environ["PYTHONPATH"] = str(REPOSITORY / "python")
         for name, size in ("1.1MB", 1_100_000), ("100MB", 100_000_000):
             (run.root / name).write_bytes(b'{"text": "' + b"a" * size + b'"}')
 
