@@ -110,7 +110,11 @@ def test_three_nodes_keep_their_version_however_refused_files_arrive(site: Site,
     # The probe of the chart lets a pod with files that were rolled back serve the cluster's version.
     if name == "rolled back":
         site.outrigger("health", "--rollout", "--wait=1m")
-    site.outrigger("upgrade", "--check", "--strict", code=int(name != "rolled back"))
+        # A probe looks once, and fails while any node is behind.
+        probe = ["outrigger", f"--data={site.folder / 'data'}", "upgrade", "--check", "--strict"]
+        until(lambda: subprocess.run(probe, check=False).returncode == 0)
+    else:
+        site.outrigger("upgrade", "--check", "--strict", code=1)
     assert kind.reason in site.outrigger("upgrade", "--strict", code=1)
     site.keeps_its_version()
 
